@@ -239,6 +239,8 @@ static const struct kvs_schema SCHEMAS[] = {
      "{type: string, title: string, status: integer, code: string, detail: string, instance?: "
      "string, retryable: boolean, outcome?: 'not_applied'|'applied'|'unknown', leader?: string, "
      "role?: string, needs?: string, limit?: integer, retry_after_ms?: integer, "
+     "operation?: integer (Of a transaction: the one that has failed, counting from 0.), "
+     "version?: string (With `operation` and 412: the present version of its item.), "
      "reason?: 'too_old'|'lost'|'new_table'|'missing'|'exists'|'version'|'where' (Why changes can "
      "no longer be read, or which condition has failed.)}"},
     {"Health", "{status: string}"},

@@ -21,6 +21,7 @@
  *   upkeep       what each loop does for its partitions ten times per second (upkeep.c)
  *   incarnation  the random id of a server process, new at each start
  *   R1 to R25    the rules in replication.md, which also explains ISR and node epoch
+ *   T1 to T17    the rules in transactions.md, which also explains home, attempt and intent
  *   S1 to S10    the rules in splitting.md, which also explains successor, parent and child
  *
  * Threads. Partition i of a table belongs to loop (table id + i) % loops. Every loop has its own
@@ -61,6 +62,9 @@ enum storage_metric {
     METRIC_EVICTIONS,
     METRIC_EVICTION_WAITS,
     METRIC_NOT_INDEXED,
+    METRIC_COMMITS,
+    METRIC_COLLISIONS,
+    METRIC_INTENTS,
     METRIC_LAG,
     METRIC_FULL,
     METRIC_SYNC,
@@ -156,7 +160,9 @@ struct loop {
     uint32_t has_idle_news, has_idle_hw;
     struct fetcher *fetchers; /* for each server that leads partitions of this loop */
     struct channel *channels; /* only on loop 0 (channel.h) */
-    struct part *leaving;     /* parts being closed, or whose stream is being deleted */
+    LIST_HEAD(message_list, message) messages; /* steps of transactions that are under way */
+    LIST_HEAD(, delivery) deliveries;          /* of decisions (api/transactions/) */
+    struct part *leaving; /* parts being closed, or whose stream is being deleted */
 };
 
 #define MARKS_MAX    8u
@@ -175,8 +181,9 @@ struct outgrown {
 /* Figures for heartbeats and metrics (figures.c). Each loop writes its own. */
 struct sums {
     _Atomic uint64_t items, bytes;
-    _Atomic uint64_t behind; /* records that leaders have and this server has not received yet */
-    _Atomic uint64_t full;   /* partitions whose writes recently failed because the disk was full */
+    _Atomic uint64_t intents; /* in the partitions that it leads */
+    _Atomic uint64_t behind;  /* records that leaders have and this server has not received yet */
+    _Atomic uint64_t full; /* partitions whose writes recently failed because the disk was full */
     _Atomic uint64_t remembered_since_ms; /* of its oldest response; UINT64_MAX: there is none */
     _Atomic uint64_t indexed_version;     /* of its map; 0: an index is not complete */
     _Atomic uint64_t alone; /* partitions that it leads, and whose followers are all silent */

@@ -12,6 +12,7 @@
 #define KVS_LEVEL_INDEX_CHECKS   11u /* a new index is dropped if a stored item does not fit it */
 #define KVS_LEVEL_JOB_RESTS      11u /* a canceled job keeps how much it had left to move */
 #define KVS_LEVEL_TRACES         11u /* snapshots have the traces of dropped responses */
+#define KVS_LEVEL_TRANSACTIONS   11u /* partitions may have intents, and records an origin */
 #define KVS_LEVEL_ROUNDS         11u /* a command without a key may have several rounds */
 #define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
 

@@ -549,7 +549,7 @@ enum kvs_reason {
  *   429  too_many, backup_running, rate_limited   431  header_too_large
  *   499  canceled (the client has left, so this is seen in logs and metrics only)
  *   500  internal                      501  not_supported
- *   503  busy, no_leader, not_enough_replicas, not_committed, not_ready, index_building,
+ *   503  busy, held, no_leader, not_enough_replicas, not_committed, not_ready, index_building,
  *        table_changed, node_unreachable, peer_unreachable, not_dropped, stopping, storage_failed
  *   504  timeout, outcome_unknown, peer_lost      505  version_not_supported
  *   507  no_space, no_memory, memory_limit, table_full */

@@ -9,6 +9,12 @@
 
 /* ---- render.c -------------------------------------------------------------------------------- */
 
+/* Writes the text of a version. T2: if it is not known yet, writes VERSION_GAP, which JSON cannot
+ * have, and the number that stands for it. */
+#define VERSION_GAP '\x01'
+void render_version_text(struct kvs_buf *b, struct version version);
+/* Writes ,"version":".." unless the epoch is 0. */
+void render_version_member(struct kvs_buf *b, struct version version);
 /* Writes an item: {"key":..,"partition_key":..,"value":..,...} */
 void render_item(struct kvs_buf *b, struct partition *p, const struct item_view *item,
                  int with_value);
@@ -26,8 +32,8 @@ void render_selected(struct kvs_buf *b, struct partition *p, const struct item_v
 /* Writes a change: {"partition":..,"kind":"put","key":..,..} */
 void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
                    const struct log_change *c, int with_value);
-/* Describes why an operation failed. */
-void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_problem *ret,
+/* Describes why an operation failed. `limit` is the size that its value or the response exceeds. */
+void problem_of(const struct write_op *op, uint64_t limit, struct kvs_problem *ret,
                 const char **ret_detail);
 int version_parse(struct kvs_slice text, struct version *ret);
 #define NDJSON "application/x-ndjson"
@@ -104,6 +110,7 @@ struct wait {
     struct wait_key *keys;
     struct kvs_wait rest;
     uint32_t has_waited;
+    struct hold_wait held; /* for transactions */
 };
 
 /* Whether the request asks to wait, and that time is not over. */
@@ -154,9 +161,19 @@ void inquiry_add_place(struct inquiry *q, uint64_t partition, uint64_t of);
 /* Calls `then` with the table as it is by then, unless the request is answered or started again. */
 void inquiry_run(struct inquiry *q, void (*then)(void *arg, const struct table *t), void *arg);
 /* Answers a retry whose first attempt went to another table. */
-void answer_replaced(struct storage *s, struct kvs_request *req);
+void answer_replaced(struct storage *s, struct kvs_request *req, struct kvs_slice name);
 enum { FIND_TABLE, FIND_NAMING, FIND_PARTITION, FIND_OF, FIND_MAP_VERSION };
 void answers_find(void *self, struct kvs_request *req);
+
+/* ---- transactions/ --------------------------------------------------------------------------- */
+
+#define TRANSACTION_OPERATION_COUNT_MAX 1000u
+
+kvs_handler_fn transactions_commit, transactions_step;
+/* The upkeep of a partition that has holds, and of a loop. Once the loop has no upkeep any more,
+ * the second ends all that is under way. */
+void transactions_look_at(const struct table *t, const struct part *part);
+void transactions_look(struct loop *l);
 
 /* ---- cursor.c -------------------------------------------------------------------------------- */
 
@@ -210,7 +227,7 @@ kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_plac
 kvs_handler_fn large_keys_layouts, large_keys_describe, large_keys_load, large_keys_check,
     large_keys_repair;
 
-#define STORAGE_METHOD_COUNT 36u
+#define STORAGE_METHOD_COUNT 39u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 
@@ -297,6 +314,15 @@ enum {
     BATCH_IDEMPOTENCY_KEY,
     BATCH_MAP_VERSION,
     BATCH_RESTORE
+};
+enum {
+    TRANSACTION_MAX_BYTES,
+    TRANSACTION_MAP_VERSION,
+    /* A consistent read has only those above. */
+    TRANSACTION_ACKS,
+    TRANSACTION_IDEMPOTENCY_KEY,
+    TRANSACTION_RESERVATION,
+    TRANSACTION_RESERVE
 };
 enum {
     CHANGES_TABLE,

@@ -9,8 +9,10 @@
  *   batch_answer.c  writes the results
  *
  * A batch may have 10,000 operations. Parsing, writing and rendering are divided into slices, one
- * in each round of the event loop, so that other requests do not wait long. Only an atomic batch is
- * written in one go. */
+ * in each round of the event loop, so that other requests do not wait long.
+ *
+ * An atomic batch is a transaction, and is only parsed here; see transactions/. Below
+ * KVS_LEVEL_TRANSACTIONS, and for a restore, it is one group that is written in one go. */
 #ifndef STORAGE_BATCH_H
 #define STORAGE_BATCH_H
 
@@ -24,13 +26,21 @@
 
 struct reading;
 
+/* A table that a transaction names. */
+struct named_table {
+    struct named_table *next;
+    struct kvs_slice name;
+    uint64_t naming; /* UINT64_MAX: there was no such table */
+};
+
 struct operation {
     struct write_op op;
-    uint32_t partition, position; /* position: index within its group */
-    uint32_t begin;               /* S7: the place at which the first slice of its group begins */
-    struct group *group;          /* NULL if the operation is invalid */
-    const char *wrong;            /* why it is invalid, or NULL */
-    struct kvs_slice text;        /* the operation as written in the body */
+    const struct named_table *table; /* only in a transaction */
+    uint32_t partition, position;    /* position: index within its group */
+    uint32_t begin;        /* S7: the place at which the first slice of its group begins */
+    struct group *group;   /* NULL if the operation is invalid */
+    const char *wrong;     /* why it is invalid, or NULL */
+    struct kvs_slice text; /* the operation as written in the body */
 };
 
 /* The operations of one partition. */
@@ -69,6 +79,7 @@ struct batch_loop {
      * have written, and that are not acknowledged yet, exceed BATCH_PATCHED_MAX. */
     int64_t patched_bytes;
     uint32_t is_paused;
+    struct hold_wait wait; /* after one slice has waited in vain, the next ones do not wait */
     struct kvs_reservation results; /* the values that its groups have read */
 };
 
@@ -85,9 +96,11 @@ struct batch_request {
     uint32_t has_begun;       /* a group was cut, so the request cannot start again elsewhere */
     struct batch_loop *loops; /* [loop_count] */
     uint32_t count, group_count, table_id, ndjson, atomic, acks;
-    uint32_t mixes_keys;  /* J13: it is atomic, and its items share a partition only by chance */
-    uint32_t leaves_room; /* B3: it fills a copy beside other tables */
-    enum verdict verdict; /* of admit_together, for the groups on this server */
+    uint32_t is_transaction;        /* it is atomic, and the cluster knows transactions */
+    uint32_t names_tables;          /* its operations do, so it has no table of its own */
+    struct named_table *tables;     /* of a transaction; the first operation's is the last */
+    uint32_t leaves_room;           /* B3: it fills a copy beside other tables */
+    enum verdict verdict;           /* of admit_together, for the groups on this server */
     uint64_t max_value_bytes, hash; /* hash: hash of all operations */
     uint64_t former_hash;
     uint64_t max_bytes;              /* maximum size of the response */
@@ -110,14 +123,31 @@ static inline void *batch_alloc(struct batch_request *b, size_t size)
     return kvs_arena_reserve(&b->req->arena, size, 2 * b->req->body.len);
 }
 
+static inline uint32_t batch_count_max(const struct batch_request *b)
+{
+    return b->names_tables ? TRANSACTION_OPERATION_COUNT_MAX : KVS_BATCH_OPERATION_COUNT_MAX;
+}
+
 /* Calls `run` in the next round of this loop. */
 void batch_later(struct batch_request *b, void (*run)(struct kvs_task *task));
 
 /* batch_read.c. Parses the body into ops and count. Returns 0; KVS_EBUSY if it has to be called
  * again in a later round; KVS_EINVAL with a message; KVS_ETOOMANY or KVS_ENOMEM. If a part of the
  * body is valid JSON but not a valid operation, this is not an error: `wrong` of the operation is
- * set. */
+ * set. `t` is NULL if the operations name their tables. */
 int batch_read(struct batch_request *b, const struct table *t, const char **ret_detail);
+
+/* batch.c. Responds to an error of batch_read. */
+void batch_refuse(struct batch_request *b, int rc, const char *detail);
+/* Hashes the operations as the client wrote them, so that JSON and NDJSON have the same hash. */
+uint64_t batch_hash(const struct batch_request *b, uint64_t seed);
+/* The write that claims the idempotency key. */
+struct write_batch batch_claim(const struct batch_request *b, struct kvs_slice key,
+                               void (*cb)(struct write_batch *wb, int rc));
+/* Executes a parsed batch in groups. */
+void batch_begin_plain(struct batch_request *b, const struct table *t);
+/* transactions/request.c. Executes it as a transaction. */
+void transaction_of_batch(struct batch_request *b, const struct table *t);
 
 /* Used only between servers. */
 #define BATCH_HASH_ARG  "idempotency_hash"
@@ -147,5 +177,8 @@ void groups_fini(struct batch_request *b);
 
 /* batch_answer.c. Writes all results, then completes the request. */
 void batch_answer(struct batch_request *b);
+/* Writes the result of an operation that was executed. For `limit`, see problem_of. */
+void result_render(struct kvs_buf *out, struct kvs_arena *arena, const struct write_op *op,
+                   uint64_t limit);
 
 #endif

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "api/batch.h"
+#include "holds/steps.h"
 
 static const struct kvs_mem_tag batch_memory = {"storage.client_batches"};
 
@@ -12,26 +13,15 @@ static const struct version NONE;
 
 /* ---- results --------------------------------------------------------------------------------- */
 
-static void put_version(struct kvs_buf *out, struct version version)
-{
-    kvs_buf_append_str(out, ",\"version\":\"");
-    kvs_json_u64(out, version.epoch);
-    kvs_buf_append(out, "-", 1);
-    kvs_json_u64(out, version.offset);
-    kvs_buf_append(out, "\"", 1);
-}
-
 /* Writes the error of an operation. `current` is the version that made a condition fail, or 0. */
-static void render_problem(struct batch_request *b, struct kvs_buf *out,
+static void render_problem(struct kvs_buf *out, struct kvs_arena *arena,
                            const struct kvs_problem *problem, const char *detail,
                            struct version current)
 {
-    struct kvs_slice text = kvs_problem_json(&b->req->arena, problem, NULL, detail);
+    struct kvs_slice text = kvs_problem_json(arena, problem, NULL, detail);
 
     kvs_buf_printf(out, "{\"status\":%" PRIu32, problem->status);
-    if (current.epoch != 0) {
-        put_version(out, current);
-    }
+    render_version_member(out, current.epoch == EPOCH_UNKNOWN ? NONE : current);
     kvs_buf_append_str(out, ",\"problem\":");
     kvs_buf_append(out, text.ptr, text.len);
     out->failed |= text.ptr == NULL;
@@ -48,7 +38,7 @@ static void render_done(struct kvs_buf *out, const struct write_op *op)
 
     kvs_buf_append_str(out, "{\"status\":");
     kvs_json_u64(out, op->selected.ptr != NULL ? 200 : STATUS[op->result]);
-    put_version(out, op->result == WRITE_GOT ? op->got.version : op->version);
+    render_version_member(out, op->result == WRITE_GOT ? op->got.version : op->version);
     if (op->result == WRITE_GOT && op->selected.ptr != NULL) {
         kvs_buf_append_str(out, ",\"item\":");
         render_selected(out, NULL, &op->got, op->selected);
@@ -68,6 +58,28 @@ static void render_done(struct kvs_buf *out, const struct write_op *op)
     kvs_buf_append_str(out, "}");
 }
 
+void result_render(struct kvs_buf *out, struct kvs_arena *arena, const struct write_op *op,
+                   uint64_t limit)
+{
+    struct kvs_problem problem;
+    const char *detail;
+
+    if (op->result == WRITE_GOT && item_is_in_pieces(&op->got)) {
+        render_problem(out, arena, &(struct kvs_problem){.status = 409, .code = "conflict"},
+                       PIECES_REFUSAL, NONE);
+    } else if (op->result >= WRITE_CREATED && op->result <= WRITE_GOT) {
+        render_done(out, op);
+    } else if (op->result == WRITE_CHECKED) {
+        kvs_buf_append_str(out, "{\"status\":204}");
+    } else {
+        problem_of(op, limit, &problem, &detail);
+        if (op->kind != WRITE_GET && op->result != WRITE_FORGOTTEN && op->result != WRITE_TRACED) {
+            problem.outcome = KVS_OUTCOME_NOT_APPLIED;
+        }
+        render_problem(out, arena, &problem, detail, problem.status == 412 ? op->version : NONE);
+    }
+}
+
 /* The error code of an operation, or 0. An error of the group applies to all of its operations. */
 static int failure(const struct group *g, const struct write_op *op)
 {
@@ -82,7 +94,7 @@ static void render_result(struct batch_request *b, struct kvs_buf *out, const st
     const char *detail;
 
     if (g == NULL) {
-        render_problem(b, out,
+        render_problem(out, &b->req->arena,
                        &(struct kvs_problem){
                            .status = 400, .code = "malformed", .outcome = KVS_OUTCOME_NOT_APPLIED},
                        o->wrong, NONE);
@@ -93,24 +105,13 @@ static void render_result(struct batch_request *b, struct kvs_buf *out, const st
         kvs_buf_append(out, g->results[o->position].ptr, g->results[o->position].len);
     } else if (failure(g, op) != 0) {
         problem = write_problem(failure(g, op), 1, &detail);
-        render_problem(b, out, &problem, detail, NONE);
-    } else if (op->result == WRITE_GOT && item_is_in_pieces(&op->got)) {
-        render_problem(b, out, &(struct kvs_problem){.status = 409, .code = "conflict"},
-                       PIECES_REFUSAL, NONE);
-    } else if (op->result == WRITE_CREATED || op->result == WRITE_REPLACED ||
-               op->result == WRITE_DELETED || op->result == WRITE_TOUCHED ||
-               op->result == WRITE_GOT) {
-        render_done(out, op);
+        render_problem(out, &b->req->arena, &problem, detail, NONE);
     } else {
         if (op->result == WRITE_BAD_INDEX) {
             figures_not_indexed(b->svc);
         }
-        problem_of(op, b->max_value_bytes, &problem, &detail);
-        if (op->kind != WRITE_GET && op->result != WRITE_FORGOTTEN && op->result != WRITE_TRACED) {
-            problem.outcome = KVS_OUTCOME_NOT_APPLIED;
-        }
-        problem.limit = op->result == WRITE_NO_ROOM ? b->max_bytes : problem.limit;
-        render_problem(b, out, &problem, detail, problem.status == 412 ? op->version : NONE);
+        result_render(out, &b->req->arena, op,
+                      op->result == WRITE_NO_ROOM ? b->max_bytes : b->max_value_bytes);
     }
 }
 
@@ -132,8 +133,6 @@ static void render_one(struct batch_request *b, struct kvs_buf *out, const struc
     static const struct write_op NO_ROOM = {.kind = WRITE_GET, .result = WRITE_NO_ROOM};
     int is_get = o->op.kind == WRITE_GET;
     size_t len = out->len;
-    struct kvs_problem problem;
-    const char *detail;
 
     if (!is_get || len + least_size(o) <= b->max_bytes) {
         render_result(b, out, o);
@@ -142,9 +141,7 @@ static void render_one(struct batch_request *b, struct kvs_buf *out, const struc
         }
         out->len = len;
     }
-    problem_of(&NO_ROOM, b->max_value_bytes, &problem, &detail);
-    problem.limit = b->max_bytes;
-    render_problem(b, out, &problem, detail, NONE);
+    result_render(out, &b->req->arena, &NO_ROOM, b->max_bytes);
 }
 
 /* Some batches get a single error instead of results: atomic ones that failed, those whose
@@ -228,12 +225,6 @@ static void complete(struct batch_request *b)
     kvs_response_header(b->req, "KVS-Served-By", host->node_id);
     if (is_replayed(b)) {
         kvs_response_header(b->req, "KVS-Replayed", "true");
-    }
-    if (b->mixes_keys) {
-        kvs_response_header(b->req, "KVS-Warning",
-                            "mixed_partition_keys; the items of this atomic batch are in one "
-                            "partition only by chance, and a batch with other "
-                            "keys will be refused. Give them the same partition_key");
     }
     groups_fini(b);
     kvs_complete(host, b->req);

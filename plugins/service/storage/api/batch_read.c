@@ -28,6 +28,8 @@ enum member {
     M_INDEXES,
     M_IF_VERSION,
     M_IF_ABSENT,
+    M_IF_PRESENT,
+    M_TABLE,
     M_BY,
     M_WHERE,
     M_SELECT,
@@ -40,15 +42,33 @@ enum member {
 #define EXPIRY (1u << M_TTL | 1u << M_EXPIRES_AT)
 /* As seconds, this is the year 9999; as milliseconds, it is 1978. */
 #define SECONDS_9999 UINT64_C(253402400000)
+#define CONDITIONS   (1u << M_IF_VERSION | 1u << M_WHERE)
 #define PATCHES      (1u << M_MERGE | 1u << M_PATCH)
 #define CONTENTS     (1u << M_VALUE | 1u << M_VALUE_BASE64 | 1u << M_CONTENT_TYPE | 1u << M_INDEXES)
 
-static const char *const MEMBERS[] = {
-    "op",      "key",          "key_base64",   "partition_key", "partition_key_base64",
-    "value",   "value_base64", "content_type", "ttl",           "expires_at",
-    "version", "indexes",      "if_version",   "if_absent",     "by",
-    "where",   "select",       "json",         "merge",         "patch",
-    NULL};
+static const char *const MEMBERS[] = {"op",
+                                      "key",
+                                      "key_base64",
+                                      "partition_key",
+                                      "partition_key_base64",
+                                      "value",
+                                      "value_base64",
+                                      "content_type",
+                                      "ttl",
+                                      "expires_at",
+                                      "version",
+                                      "indexes",
+                                      "if_version",
+                                      "if_absent",
+                                      "if_present",
+                                      "table",
+                                      "by",
+                                      "where",
+                                      "select",
+                                      "json",
+                                      "merge",
+                                      "patch",
+                                      NULL};
 
 struct reading {
     struct batch_request *b;
@@ -57,7 +77,7 @@ struct reading {
     struct kvs_json_reader indexes; /* positioned in the member `indexes`, after its brace */
     struct operation *op;
     struct forms forms; /* of that operation */
-    struct kvs_slice json;
+    struct kvs_slice json, table;
     const char *end;    /* end of the body */
     uint64_t latest_ms; /* from which deadlines are counted */
     /* seen: a bit for each enum member that was found; capacity: size of b->ops. */
@@ -118,7 +138,8 @@ static uint32_t kind_of(struct kvs_slice name)
         const char *name;
         uint32_t kind;
     } KINDS[] = {{"put", WRITE_PUT},     {"delete", WRITE_DELETE}, {"get", WRITE_GET},
-                 {"touch", WRITE_TOUCH}, {"add", WRITE_ADD},       {"patch", WRITE_PATCH}};
+                 {"touch", WRITE_TOUCH}, {"add", WRITE_ADD},       {"patch", WRITE_PATCH},
+                 {"check", WRITE_CHECK}};
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(KINDS); i++) {
         if (kvs_slice_eq_str(name, KINDS[i].name)) {
@@ -154,6 +175,18 @@ static void take_expires_at(struct reading *rd, const struct kvs_json_value *v)
         complain(rd, "expires_at is a time in seconds: give Unix milliseconds");
     }
     rd->op->op.expires_at_ms = ms;
+}
+
+static void take_table(struct reading *rd, const struct kvs_json_value *v)
+{
+    if (!rd->b->names_tables) {
+        complain(rd, "only the operations of POST /v1/transactions take `table`");
+    } else if (v->type != KVS_JSON_STRING || v->text.len == 0 ||
+               v->text.len > KVS_TABLE_NAME_SIZE_MAX) {
+        complain(rd, "table must be the name of a table");
+    } else {
+        rd->table = v->text;
+    }
 }
 
 static void take_scalar(struct reading *rd, enum member member, const struct kvs_json_value *v)
@@ -198,10 +231,14 @@ static void take_scalar(struct reading *rd, enum member member, const struct kvs
         }
         break;
     case M_IF_ABSENT:
-        w->if_absent = v->type == KVS_JSON_TRUE;
+    case M_IF_PRESENT:
+        *(member == M_IF_ABSENT ? &w->if_absent : &w->if_present) = v->type == KVS_JSON_TRUE;
         if (v->type != KVS_JSON_TRUE && v->type != KVS_JSON_FALSE) {
-            complain(rd, "if_absent must be true or false");
+            complain(rd, "if_absent and if_present must be true or false");
         }
+        break;
+    case M_TABLE:
+        take_table(rd, v);
         break;
     case M_BY:
         if (v->type != KVS_JSON_NUMBER || kvs_i64_parse(v->text, &w->number) != 0) {
@@ -451,12 +488,51 @@ static void check_json(struct reading *rd)
     }
 }
 
+/* Finds the table that the operation names. A missing one is reported when all are parsed. */
+static const struct table *table_find(struct reading *rd)
+{
+    static const struct table MISSING;
+    struct batch_request *b = rd->b;
+    struct named_table *named = b->tables;
+    const struct table *t;
+
+    if (rd->table.ptr == NULL) {
+        complain(rd, "each operation of a transaction needs `table`");
+        return &MISSING;
+    }
+    t = map_table_by_name(loop_here(b->svc)->map, rd->table);
+    while (named != NULL && !kvs_slice_eq(named->name, rd->table)) {
+        named = named->next;
+    }
+    if (named == NULL) {
+        named = kvs_arena_xcalloc(&b->req->arena, sizeof *named);
+        *named = (struct named_table){b->tables, rd->table, t == NULL ? UINT64_MAX : t->naming};
+        b->tables = named;
+    }
+    rd->op->table = named;
+    return t == NULL ? &MISSING : t;
+}
+
+static void check_check(struct reading *rd)
+{
+    const struct write_op *w = &rd->op->op;
+
+    if (!rd->b->is_transaction) {
+        complain(rd, "a check needs a transaction or an atomic batch, and feature level 11");
+    } else if ((rd->seen & (CONTENTS | EXPIRY)) != 0) {
+        complain(rd, "a check changes nothing, so it takes no value, indexes or time to live");
+    } else if (!w->if_absent && !w->if_present && (rd->seen & CONDITIONS) == 0) {
+        complain(rd, "a check needs if_version, if_absent, if_present or where");
+    }
+}
+
 /* Completes an operation with everything that depends on several of its members. */
 static void complete(struct reading *rd)
 {
     struct write_op *w = &rd->op->op;
-    const struct table *t = rd->t;
+    const struct table *t = rd->b->names_tables ? table_find(rd) : rd->t;
 
+    rd->t = t;
     if (rd->indexes.at != NULL) {
         struct kvs_json_reader behind = rd->r;
 
@@ -468,7 +544,7 @@ static void complete(struct reading *rd)
         take_json(rd);
     }
     if (w->kind == 0) {
-        complain(rd, "op must be put, patch, delete, get, touch or add");
+        complain(rd, "op must be put, patch, delete, get, touch, add or check");
     } else if (!key_ok(w->key) || (w->partition_key.ptr != NULL && !key_ok(w->partition_key))) {
         complain(rd, "key and partition_key must be 1 to 1024 bytes long");
     } else if (w->kind == WRITE_PUT && w->value.ptr == NULL) {
@@ -479,14 +555,16 @@ static void complete(struct reading *rd)
         complain(rd, "a touch takes no value or indexes: it only sets the time to live");
     } else if (w->kind != WRITE_ADD && (rd->seen & 1u << M_BY) != 0) {
         complain(rd, "only an add takes `by`");
+    } else if (w->kind == WRITE_CHECK) {
+        check_check(rd);
     }
     w->number = w->kind == WRITE_ADD && (rd->seen & 1u << M_BY) == 0 ? 1 : w->number;
     if ((rd->seen & EXPIRY) == EXPIRY) {
         complain(rd, "give either ttl or expires_at, not both");
-    } else if (w->kind != WRITE_DELETE && w->kind != WRITE_GET && (rd->seen & EXPIRY) == 0 &&
+    } else if (w->kind != WRITE_DELETE && !op_only_reads(w) && (rd->seen & EXPIRY) == 0 &&
                t->ttl_ms != 0) {
         w->expires_at_ms = rd->latest_ms + t->ttl_ms;
-    } else if (w->kind == WRITE_TOUCH && (rd->seen & EXPIRY) == 0) {
+    } else if (w->kind == WRITE_TOUCH && (rd->seen & EXPIRY) == 0 && t->id != 0) {
         complain(rd, "a touch needs a ttl, because the table has none: give a duration such as "
                      "30m, or `none` to remove the expiry time");
     }
@@ -495,8 +573,7 @@ static void complete(struct reading *rd)
         check_json(rd);
     }
     take_forms(rd);
-    rd->op->partition =
-        table_partition(t, w->partition_key.ptr != NULL ? w->partition_key : w->key);
+    rd->op->partition = rd->b->names_tables ? 0 : table_partition(t, placing_key(w));
 }
 
 /* The rest of the body probably has operations of the same size as those so far. */
@@ -506,15 +583,14 @@ static uint32_t capacity_next(const struct reading *rd)
     uint64_t likely = b->count * b->body.len / (uint64_t)(rd->r.at - b->body.ptr) * 9 / 8;
     uint64_t capacity = likely > 2 * (uint64_t)b->count ? likely : 2 * (uint64_t)b->count;
 
-    return capacity < KVS_BATCH_OPERATION_COUNT_MAX ? (uint32_t)capacity
-                                                    : KVS_BATCH_OPERATION_COUNT_MAX;
+    return capacity < batch_count_max(b) ? (uint32_t)capacity : batch_count_max(b);
 }
 
 static int operation_new(struct reading *rd)
 {
     struct batch_request *b = rd->b;
 
-    if (b->count == KVS_BATCH_OPERATION_COUNT_MAX) {
+    if (b->count == batch_count_max(b)) {
         return KVS_ETOOMANY;
     }
     if (b->count == rd->capacity) {
@@ -532,7 +608,7 @@ static int operation_new(struct reading *rd)
     memset(rd->op, 0, sizeof *rd->op);
     rd->seen = 0;
     rd->forms = (struct forms){0};
-    rd->json = kvs_slice(NULL, 0);
+    rd->json = rd->table = kvs_slice(NULL, 0);
     rd->indexes.at = NULL;
     return 0;
 }

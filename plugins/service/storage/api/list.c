@@ -72,6 +72,7 @@ static int answer_failure(struct list *l)
     struct kvs_request *req = l->req;
     uint32_t building = 0, gone = 0, not_leader = 0, too_few = 0, no_memory = 0, undecided = 0;
     uint32_t no_room = 0;
+    const char *held = NULL;
 
     for (uint32_t i = 0; i < l->share_count; i++) {
         building |= l->shares[i].building;
@@ -80,9 +81,10 @@ static int answer_failure(struct list *l)
         too_few |= l->shares[i].too_few;
         no_memory |= l->shares[i].no_memory;
         no_room |= l->shares[i].no_room;
+        held = l->shares[i].held[0] != '\0' ? l->shares[i].held : held;
         undecided |= l->shares[i].undecided;
     }
-    if (not_leader && !gone) {
+    if (not_leader && !gone && held == NULL) {
         shares_free(l);
         answer_unread(l->svc, req, (int)too_few,
                       "a partition of the table has no leader that can be reached");
@@ -104,6 +106,8 @@ static int answer_failure(struct list *l)
         kvs_postpone(req, 503, "index_building", 1000,
                      "the index is still being built: try again soon. That pauses while a server "
                      "is at its memory_limit");
+    } else if (held != NULL) {
+        problem_held(req, held);
     } else if (no_memory) {
         kvs_no_memory(req);
     } else if (no_room) {
@@ -148,7 +152,9 @@ static void share_arrives(struct kvs_task *task)
 
     if (sh->owner != OWNER_HERE) {
         share_ask(sh);
-    } else if (share_run(sh)) {
+    } else if (!share_has_turn(sh)) {
+        return;
+    } else if (sh->held[0] == '\0' && share_run(sh)) {
         kvs_post(sh->list->svc->host, sh->loop, task);
     } else {
         gather_answered(&sh->list->gather);

@@ -32,6 +32,7 @@ struct amount {
 
 /* A list or an index query. Its slices point into the request. */
 struct query {
+    uint32_t is_from_any; /* read=any, so it waits for no transaction */
     uint64_t naming;
     uint32_t table_id, first_id, with_value, read, ndjson, single, partition;
     uint32_t counts; /* J7: it returns the number of the matches instead of them */
@@ -104,7 +105,10 @@ struct share {
     /* Why the request fails. `undecided`: the first entry may be an item that is being renewed; see
      * partition_undecided. */
     uint32_t building, gone, not_leader, too_few, no_memory, undecided;
-    uint32_t no_room; /* another server had no memory for it */
+    uint32_t no_room;            /* another server had no memory for it */
+    char held[HELD_DETAIL_SIZE]; /* T8: the intent for which it has waited in vain; or empty */
+    struct hold_wait wait;
+    uint32_t awaited_count; /* of the table's partitions */
     struct kvs_buf json, positions, rows;
     struct kvs_buf after;   /* if not empty, the next round continues after this position */
     const struct row *next; /* for the merge */
@@ -170,6 +174,8 @@ void list_begin(struct list *l, const struct table *t);
 /* list_share.c. Reads the partitions of this loop. Returns 1 if it has to continue in another
  * round. */
 int share_run(struct share *sh);
+/* T8: returns 0 if sh->task is run again, when transactions have finished. Before share_run. */
+int share_has_turn(struct share *sh);
 /* Reserves what its rows take, also in the response. If there is no room, it sets no_memory. */
 void share_weigh(struct share *sh);
 

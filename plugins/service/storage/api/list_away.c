@@ -19,6 +19,8 @@
  *   u32  number of partitions, u32 each
  *
  * A limit of ~0 means that there is none. Without a limit for the items, they are only counted. */
+#include <stdio.h>
+
 #include "api/list.h"
 
 #define VERSION_PLAIN 2u
@@ -93,6 +95,19 @@ static int take_answer(struct share *sh, struct kvs_slice reply)
     return take_rows(sh, &in, count);
 }
 
+static void refusal_take(struct share *sh)
+{
+    struct kvs_problem_seen problem;
+
+    if (away_was_refused(&sh->away, "held", &problem)) {
+        (void)snprintf(sh->held, sizeof sh->held, "%.*s", (int)sizeof sh->held - 1, problem.detail);
+    } else if (away_was_refused(&sh->away, "busy", &problem)) {
+        sh->no_room = 1;
+    } else {
+        sh->not_leader = 1;
+    }
+}
+
 static void on_answer(struct away *a, int rc)
 {
     struct share *sh = KVS_CONTAINER_OF(a, struct share, away);
@@ -104,8 +119,9 @@ static void on_answer(struct away *a, int rc)
          * there are none, it is treated like one that does not lead, so that the request is tried
          * again. */
         sh->more = sh->is_blocked = earlier_size > 0;
-        sh->no_room = earlier_size == 0 && rc == KVS_EUNREACHABLE && away_had_no_room(a);
-        sh->not_leader = earlier_size == 0 && !sh->no_room;
+        if (earlier_size == 0) {
+            refusal_take(sh);
+        }
         sh->too_few = rc == KVS_ENOREPLICAS;
     }
     gather_answered(&sh->list->gather);
@@ -119,7 +135,7 @@ static void put_question(const struct share *sh, struct kvs_buf *b)
     kvs_buf_u8(b, VERSION_FORMS);
     kvs_buf_u8(b, (uint8_t)q->range.descending);
     kvs_buf_u8(b, (uint8_t)q->with_value);
-    kvs_buf_u8(b, q->read == READ_UNCOMMITTED);
+    kvs_buf_u8(b, (uint8_t)(q->is_from_any ? READ_ANY : q->read));
     kvs_buf_u32(b, q->table_id);
     kvs_buf_u32(b, q->range.secondary_id);
     kvs_buf_u64(b, sh->quota.of[MEASURE_ITEMS]);
@@ -246,7 +262,9 @@ static int read_query(struct kvs_reader *in, uint8_t version, struct query *q)
     }
     q->range.descending = kvs_read_u8(in) == 1;
     q->with_value = kvs_read_u8(in) == 1;
-    q->read = kvs_read_u8(in) == 1 ? READ_UNCOMMITTED : READ_COMMITTED;
+    q->read = kvs_read_u8(in);
+    q->is_from_any = q->read == READ_ANY;
+    q->read = q->read == READ_UNCOMMITTED ? READ_UNCOMMITTED : READ_COMMITTED;
     q->table_id = kvs_read_u32(in);
     q->range.secondary_id = kvs_read_u32(in);
     page[MEASURE_ITEMS] = kvs_read_u64(in);

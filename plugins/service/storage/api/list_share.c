@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * What one loop contributes to a list: a heap of cursors merges its partitions; see list.h. */
+#include <stdio.h>
+
 #include "api/list.h"
 #include "api/list_heap.h"
 
@@ -203,6 +205,32 @@ void share_weigh(struct share *sh)
     if (sh->no_memory) { /* the other shares may take long */
         kvs_buf_fini(&sh->json);
     }
+}
+
+int share_has_turn(struct share *sh)
+{
+    struct storage *s = sh->list->svc;
+    const struct map *m = s->loops[sh->loop].map;
+    const struct table *t = m == NULL ? NULL : map_table_by_id(m, sh->list->q.table_id);
+    char room[HELD_DETAIL_SIZE];
+
+    for (; t != NULL && sh->awaited_count < t->partition_count; sh->awaited_count++) {
+        const struct part *part =
+            is_asked(sh, t, sh->awaited_count) ? t->parts[sh->awaited_count] : NULL;
+        enum hold_turn turn =
+            part == NULL || part->waits || sh->list->q.is_from_any
+                ? TURN_NOW
+                : partition_await_read(part->partition, &sh->wait, NULL, 0, &sh->task);
+
+        if (turn == TURN_MISSED) {
+            (void)snprintf(sh->held, sizeof sh->held, "%s", held_detail(s, &sh->wait, room));
+        }
+        if (turn != TURN_NOW) {
+            return turn == TURN_MISSED;
+        }
+        sh->wait = (struct hold_wait){0};
+    }
+    return 1;
 }
 
 int share_run(struct share *sh)

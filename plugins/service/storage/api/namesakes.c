@@ -22,7 +22,7 @@ struct namesake {
 struct inquiry {
     struct gather gather;
     struct kvs_request *req;
-    struct kvs_slice key;
+    struct kvs_slice key, name;
     struct namesake *namesakes;
     uint64_t naming;
     uint32_t is_known;
@@ -58,6 +58,7 @@ struct inquiry *inquiry_new(struct storage *s, struct kvs_request *req, const st
     }
     q = kvs_arena_xcalloc(&req->arena, sizeof *q);
     *q = (struct inquiry){.gather.svc = s, .req = req, .key = key, .naming = t->naming};
+    q->name = kvs_slice_str(kvs_arena_xstrdup(&req->arena, kvs_slice_str(t->name)));
     for (uint32_t i = 0; i < m->table_count; i++) {
         const struct table *other = m->tables[i];
 
@@ -91,10 +92,10 @@ static void conclude(struct gather *g)
 {
     struct inquiry *q = KVS_CONTAINER_OF(g, struct inquiry, gather);
     struct kvs_request *req = q->req;
-    const struct table *t = map_table_by_name(loop_here(g->svc)->map, kvs_arg(req, 0));
+    const struct table *t = map_table_by_name(loop_here(g->svc)->map, q->name);
 
     if (q->is_known) {
-        answer_replaced(g->svc, req);
+        answer_replaced(g->svc, req, q->name);
     } else if (t == NULL || t->naming != q->naming) {
         answer_no_leader(g->svc, req, RENAMED);
     } else if (q->silent != NULL) {
@@ -192,10 +193,8 @@ void inquiry_run(struct inquiry *q, void (*then)(void *arg, const struct table *
     gather_answered(&q->gather);
 }
 
-void answer_replaced(struct storage *s, struct kvs_request *req)
+void answer_replaced(struct storage *s, struct kvs_request *req, struct kvs_slice name)
 {
-    struct kvs_slice name = kvs_arg(req, 0);
-
     kvs_effect_possible(req);
     kvs_refuse(
         req, 410, "response_not_kept",

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "api/api.h"
+#include "holds/steps.h"
 #include "media_types.h"
 #include "redis_items.h"
 
@@ -147,6 +148,26 @@ static void put_names(struct kvs_buf *b, const struct item_view *item)
 }
 
 /* Writes what follows the value. */
+void render_version_text(struct kvs_buf *b, struct version version)
+{
+    if (KVS_UNLIKELY(version.epoch == EPOCH_UNKNOWN)) {
+        kvs_buf_u8(b, VERSION_GAP);
+    } else {
+        kvs_json_u64(b, version.epoch);
+        kvs_buf_append_str(b, "-");
+    }
+    kvs_json_u64(b, version.offset);
+}
+
+void render_version_member(struct kvs_buf *b, struct version version)
+{
+    if (version.epoch != 0) {
+        kvs_buf_append_str(b, ",\"version\":\"");
+        render_version_text(b, version);
+        kvs_buf_append_str(b, "\"");
+    }
+}
+
 static void put_properties(struct kvs_buf *b, struct partition *p, const struct item_view *item)
 {
     struct indexes x = {b, NULL};
@@ -155,9 +176,7 @@ static void put_properties(struct kvs_buf *b, struct partition *p, const struct 
     kvs_json_str(b, item->content_type.len == 0 ? kvs_slice_str("application/octet-stream")
                                                 : item->content_type);
     kvs_buf_append_str(b, ",\"version\":\"");
-    kvs_json_u64(b, item->version.epoch);
-    kvs_buf_append_str(b, "-");
-    kvs_json_u64(b, item->version.offset);
+    render_version_text(b, item->version);
     kvs_buf_append_str(b, "\",\"expires_at\":");
     if (item->expires_at_ms != 0) {
         kvs_json_u64(b, item->expires_at_ms);
@@ -259,7 +278,7 @@ static uint32_t reason_of(const struct write_op *op)
     return op->if_absent ? KVS_REASON_EXISTS : KVS_REASON_VERSION;
 }
 
-void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_problem *ret,
+void problem_of(const struct write_op *op, uint64_t limit, struct kvs_problem *ret,
                 const char **ret_detail)
 {
     static const struct {
@@ -316,6 +335,8 @@ void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_
                            .outcome = KVS_OUTCOME_UNKNOWN},
                           "this write was not executed, because an earlier attempt may have taken "
                           "effect, and its response is no longer known: read the item"},
+        [WRITE_HELD] = {{.status = 503, .code = "held", .retryable = 1, .retry_after_ms = 100},
+                        "an item is held by a transaction that is not finished: try again"},
         [WRITE_TOO_COSTLY] = {{.status = 413, .code = "too_large"}, TOO_COSTLY},
     };
 
@@ -333,9 +354,10 @@ void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_
                               ? "the condition is not met: the item already exists"
                               : "the condition is not met: the item does not exist";
         }
-    } else if (op->result == WRITE_TOO_LARGE) {
-        ret->limit = max_value_bytes;
-    } else if ((op->result == WRITE_BAD_INDEX || op->result == WRITE_PATCH_FAILED) &&
+    } else if (op->result == WRITE_TOO_LARGE || op->result == WRITE_NO_ROOM) {
+        ret->limit = limit;
+    } else if ((op->result == WRITE_BAD_INDEX || op->result == WRITE_PATCH_FAILED ||
+                op->result == WRITE_HELD) &&
                op->detail != NULL) {
         *ret_detail = op->detail;
     }

@@ -101,7 +101,7 @@ static int take_records(const struct kvs_batch_header *h, struct kvs_slice raw,
             uint32_t kind = kind_of(&one, h);
 
             r->at = (struct version){version.epoch, version.offset + 1};
-            if (kind != 0 && is_copied(r->copied, &one)) {
+            if (kind != 0 && !key_is_of_note(one.key) && is_copied(r->copied, &one)) {
                 take_record(r, kind, &one, version, h->append_time_ms);
             }
         }

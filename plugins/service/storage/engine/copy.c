@@ -23,7 +23,7 @@ static void give(struct partition *p, struct item *it)
         return;
     }
     it->flags ^= ITEM_COPIED;
-    if (c->take != NULL && (it->flags & ITEM_TOMBSTONE) == 0) {
+    if (c->take != NULL && (it->flags & ITEM_TOMBSTONE) == 0 && it->type != TYPE_NOTE) {
         item_view_fill(p, it, &view, room);
         c->take(c->arg, &view);
     }

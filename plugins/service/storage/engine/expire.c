@@ -16,7 +16,13 @@
 struct item *expired_first(struct partition *p, uint64_t now_ms)
 {
     struct item *it = p->expiry == NULL || p->failed != 0 ? NULL : expiry_first(p);
+    struct kvs_index_cursor at;
 
+    /* T7: an item that is held is removed later. */
+    while (it != NULL && item_expires_at(it) <= now_ms && item_is_held(p, it)) {
+        p->conf.ordered->seek(p->expiry, item_expiry_key(it), KVS_INDEX_GT, &at);
+        it = at.entry;
+    }
     return it == NULL || item_expires_at(it) > now_ms ? NULL : it;
 }
 

@@ -98,10 +98,15 @@ static uint64_t weight_of(struct partition *p, const struct item *it)
 static uint32_t commit_version(struct partition *p, struct batch *b, struct write_op *op,
                                const struct version_change *v, struct kvs_arena *arena)
 {
-    struct item *fresh = record_reserve(&b->buf, &v->record) != 0 ? NULL : item_make(p, &v->parts);
     struct misfit misfit = {0};
+    struct item *fresh;
     int rc;
 
+    if (KVS_UNLIKELY(key_is_of_note(op->key)) && op->kind != WRITE_DELETE) {
+        op->detail = "keys of this form are reserved for transactions: choose another key";
+        return WRITE_BAD_INDEX;
+    }
+    fresh = record_reserve(&b->buf, &v->record) != 0 ? NULL : item_make(p, &v->parts);
     if (fresh == NULL) {
         return WRITE_NO_MEMORY;
     }
@@ -448,6 +453,9 @@ static uint32_t op_apply(struct partition *p, struct batch *b, const struct writ
         }
         return disk_is_full(p) ? WRITE_NO_SPACE : op_put(p, b, op, it, it, wb->arena);
     }
+    if (op->kind == WRITE_CHECK) {
+        return WRITE_CHECKED;
+    }
     if (op->kind != WRITE_GET) {
         change_count(p, it);
     }
@@ -476,17 +484,27 @@ static uint32_t op_apply_forms(struct partition *p, struct batch *b, struct writ
     return result;
 }
 
+static uint32_t op_held(const struct write_batch *wb, struct write_op *op)
+{
+    op->detail = wb->held_detail;
+    return WRITE_HELD;
+}
+
 uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, struct write_op *op,
                 uint64_t now_ms)
 {
     struct item *it = op_present(p, op, now_ms);
     int holds = conditions_hold(p, op, it);
 
+    if (KVS_UNLIKELY(p->holds != NULL) && op_is_held(p, op, UINT64_MAX)) {
+        return op_held(wb, op);
+    }
     op->must_fit = (op->kind == WRITE_PUT || op->kind == WRITE_PATCH) && !p->conf.limits.is_copy;
     if (op->kind == WRITE_GET) {
         get_count(p, it);
     }
-    if (it == NULL && (op->kind == WRITE_DELETE || op->kind == WRITE_PATCH)) {
+    if (it == NULL && (op->kind == WRITE_DELETE || op->kind == WRITE_PATCH) &&
+        (holds || !wb->is_transaction)) {
         return WRITE_NOT_FOUND;
     }
     if (!holds) {
@@ -524,6 +542,9 @@ uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write
 {
     struct item *it = seen(p, op, read, kvs_now_ms(p->host));
 
+    if (KVS_UNLIKELY(wb->horizon != 0) && op_is_held(p, op, wb->horizon)) {
+        return op_held(wb, op);
+    }
     if (it == NULL && read == READ_COMMITTED &&
         partition_undecided(p, op->key, op->partition_key)) {
         return WRITE_UNDECIDED;

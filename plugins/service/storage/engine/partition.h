@@ -180,6 +180,7 @@ enum write_kind {
     WRITE_GET = 4,
     WRITE_ADD = 5,   /* adds to an integer value; a missing item counts as 0 */
     WRITE_PATCH = 6, /* applies forms->patch, and writes the result as a put */
+    WRITE_CHECK = 7, /* only tests its conditions, in a transaction */
 };
 
 /* The result of an operation; the service converts it to a status. */
@@ -211,6 +212,8 @@ enum write_result {
     WRITE_TOO_COSTLY,   /* the forms need too much work for this value */
     WRITE_FORGOTTEN,    /* a repeated patch has lost its selection; never stored */
     WRITE_TRACED,       /* it was not executed, because it may be a repetition; never stored */
+    WRITE_HELD,         /* T7: an intent holds the item; see `detail` */
+    WRITE_CHECKED,      /* the conditions of a check hold */
 };
 
 struct index_value { /* a value for an index, given with an item */
@@ -271,6 +274,13 @@ struct write_op {
     uint32_t sets_expiry;
 };
 
+static inline int op_only_reads(const struct write_op *op)
+{
+    return op->kind == WRITE_GET || op->kind == WRITE_CHECK;
+}
+
+/* Whether the operation was refused because of the item, and not for lack of space. */
+int op_is_refused(const struct write_op *op);
 /* The length of the value that the operation would replace; 0 if there is none. */
 uint64_t partition_present_size(struct partition *p, const struct write_op *op);
 
@@ -330,6 +340,13 @@ struct write_batch {
     /* The whole request consists of gets. They read what is committed and do not wait. Otherwise a
      * get sees the effects of the operations before it. */
     uint32_t reads;
+    /* It is atomic by the rules of a transaction: a missing item fails every condition but
+     * if_absent, and a get or delete of it without a condition fails nothing. */
+    uint32_t is_transaction;
+    uint32_t failed_at; /* out, after STEP_FAILED: the index of the operation */
+    /* After TURN_MISSED: hold_wait.horizon, and the `detail` for WRITE_HELD. */
+    uint64_t horizon;
+    const char *held_detail;
     struct write_batch *next;       /* used by the partition */
     uint64_t last_offset, since_ns; /* used by the partition */
     /* Used by the partition. is_read: nothing was added to the log; epoch: the leader epoch in
@@ -516,7 +533,7 @@ int partition_get(struct partition *p, struct kvs_slice key, struct kvs_slice pa
                   uint32_t read, struct item_view *ret_item);
 
 /* For a strong read that found nothing: returns 1 if the committed version has expired, but a newer
- * one that replaces it is not committed yet. Then try the read again. Otherwise the item would seem
+ * one that replaces it is not committed yet, or an intent holds it. Then try the read again. Otherwise the item would seem
  * to disappear and come back. */
 int partition_undecided(const struct partition *p, struct kvs_slice key,
                         struct kvs_slice partition_key);
@@ -598,7 +615,7 @@ static inline int partition_watches(const struct partition_watch *w)
 }
 /* Removes a watch, so that woken() is no longer called. Does nothing if it is not set. */
 void partition_unwatch(struct partition_watch *w);
-/* Fires all watches. */
+/* Fires all watches, and ends all waits for holds. */
 void partition_wake(struct partition *p);
 
 /* ---- upkeep ---------------------------------------------------------------------------------- */

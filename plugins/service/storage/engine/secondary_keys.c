@@ -352,7 +352,7 @@ int secondary_keys_visit(const struct item *it, struct key_visit *v)
     struct item_parts parts;
     int rc;
 
-    if (v->p->secondary_count == 0 || (it->flags & ITEM_TOMBSTONE) != 0) {
+    if (v->p->secondary_count == 0 || (it->flags & ITEM_TOMBSTONE) != 0 || it->type == TYPE_NOTE) {
         return 0;
     }
     item_parts(it, &parts, room);

@@ -163,7 +163,7 @@ static void walk_ordered(struct snapshot_run *run, struct kvs_buf *b)
 
     p->conf.index->seek(p->index, kvs_buf_slice(&run->name), KVS_INDEX_GT, &c);
     for (uint32_t n = 0; n < run->slice_items && c.entry != NULL && b->len < BLOCK_SIZE; n++) {
-        const struct item *it = version_visible(p, c.entry, READ_COMMITTED);
+        const struct item *it = version_stored(p, c.entry);
 
         if (it != NULL) {
             put_item(p, b, it);
@@ -187,7 +187,7 @@ struct visit {
 static void visit_item(void *arg, void *entry)
 {
     const struct visit *v = arg;
-    const struct item *it = version_visible(v->p, entry, READ_COMMITTED);
+    const struct item *it = version_stored(v->p, entry);
 
     if (it != NULL) {
         put_item(v->p, v->b, it);

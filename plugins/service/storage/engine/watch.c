@@ -232,6 +232,7 @@ void partition_wake(struct partition *p)
 {
     const struct watches *t = &p->watches;
 
+    holds_wake(p);
     for (uint32_t i = 0; i < t->bucket_count; i++) {
         while (t->buckets[i].next != &t->buckets[i]) {
             wake(p, KVS_CONTAINER_OF(t->buckets[i].next, struct partition_watch, ring));

@@ -8,10 +8,12 @@
 
 #define FLOW_NS UINT64_C(1000000000) /* rates are averages over at least this time */
 
-static const char *const READS[] = {"items.get",  "items.list",    "items.query",
-                                    "items.read", "commands.read", NULL};
-static const char *const WRITES[] = {"items.put",   "items.patch",    "items.delete",
-                                     "items.batch", "commands.write", NULL};
+static const char *const READS[] = {"items.get",  "items.list",        "items.query",
+                                    "items.read", "transactions.read", "commands.read",
+                                    NULL};
+static const char *const WRITES[] = {"items.put",   "items.patch",         "items.delete",
+                                     "items.batch", "transactions.commit", "commands.write",
+                                     NULL};
 
 static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
     [METRIC_ITEMS] = KVS_METRIC("kvs_storage_items", GAUGE, "",
@@ -45,6 +47,18 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
         KVS_METRIC("kvs_storage_not_indexed_total", COUNTER, "",
                    "Writes that were refused because an index could not hold a value.",
                    "The response to each write names the index."),
+    [METRIC_COMMITS] =
+        KVS_METRIC("kvs_transactions_committed_total", COUNTER, "",
+                   "Transactions and atomic batches that this server has committed.", NULL),
+    [METRIC_COLLISIONS] = KVS_METRIC(
+        "kvs_transactions_collisions_total", COUNTER, "",
+        "Attempts of transactions that were repeated because another one used an item.",
+        "If this is close to the commits, transactions queue for a few items: spread them."),
+    [METRIC_INTENTS] = KVS_METRIC(
+        "kvs_transactions_intents", GAUGE, "",
+        "Parts of unfinished transactions that hold items in the partitions that this server "
+        "leads.",
+        "If it stays above 0 without traffic, a partition that decides them has no leader."),
     [METRIC_LAG] =
         KVS_METRIC("kvs_storage_lag_records", GAUGE, "",
                    "Records that leaders on other servers have and this server does not have yet.",
@@ -102,10 +116,11 @@ void figures_begin(struct storage *s)
 void figures_show(struct storage *s, const struct balance *memory)
 {
     const struct kvs_host *host = s->host;
-    uint64_t items = 0, behind = 0, full = 0;
+    uint64_t items = 0, behind = 0, full = 0, intents = 0;
 
     for (uint32_t i = 0; i < host->loop_count; i++) {
         items += atomic_load_explicit(&s->sums[i].items, memory_order_relaxed);
+        intents += atomic_load_explicit(&s->sums[i].intents, memory_order_relaxed);
         behind += atomic_load_explicit(&s->sums[i].behind, memory_order_relaxed);
         full += atomic_load_explicit(&s->sums[i].full, memory_order_relaxed);
     }
@@ -117,6 +132,7 @@ void figures_show(struct storage *s, const struct balance *memory)
     host->metric_set(host->ctx, s->metrics[METRIC_REQUEST_MEMORY], (int64_t)s->account.requests);
     host->metric_set(host->ctx, s->metrics[METRIC_EVICTABLE], (int64_t)memory->evictable);
     host->metric_set(host->ctx, s->metrics[METRIC_LAG], (int64_t)behind);
+    host->metric_set(host->ctx, s->metrics[METRIC_INTENTS], (int64_t)intents);
     host->metric_set(host->ctx, s->metrics[METRIC_FULL], (int64_t)full);
     host->metric_set(host->ctx, s->metrics[METRIC_SYNC], (int64_t)s->disk_time.sync_us);
     host->metric_set(host->ctx, s->metrics[METRIC_CHANGES_WAITING],

@@ -47,26 +47,22 @@ void gather_here(struct gather *g, struct kvs_task *(*part_of)(struct gather *g,
 
 /* ---- other nodes ----------------------------------------------------------------------------- */
 
-static int is_refused_as(const struct kvs_call *call, const char *code)
+int away_was_refused(const struct away *a, const char *code, struct kvs_problem_seen *ret)
 {
-    struct kvs_problem_seen problem;
-
-    if (call->status != 503) {
+    if (a->call.status != 503) {
         return 0;
     }
-    kvs_problem_read(call->reply, &problem);
-    return strcmp(problem.code, code) == 0;
-}
-
-int away_had_no_room(const struct away *a)
-{
-    return is_refused_as(&a->call, "busy");
+    kvs_problem_read(a->call.reply, ret);
+    return strcmp(ret->code, code) == 0;
 }
 
 /* The error code for a response with status 503. */
-static int refusal_of(const struct kvs_call *call)
+static int refusal_of(const struct away *a)
 {
-    return is_refused_as(call, "not_enough_replicas") ? KVS_ENOREPLICAS : KVS_EUNREACHABLE;
+    struct kvs_problem_seen problem;
+
+    return away_was_refused(a, "not_enough_replicas", &problem) ? KVS_ENOREPLICAS
+                                                                : KVS_EUNREACHABLE;
 }
 
 static void on_reply(struct kvs_call *call, int rc)
@@ -76,7 +72,7 @@ static void on_reply(struct kvs_call *call, int rc)
     if (rc != 0) {
         call->status = 0;
     } else if (call->status != 200) {
-        rc = call->status == 503   ? refusal_of(call)
+        rc = call->status == 503   ? refusal_of(a)
              : call->status == 421 ? KVS_EUNREACHABLE
              : call->status == 422 ? KVS_EREUSED
              : call->status == 404 ? KVS_ENOTFOUND

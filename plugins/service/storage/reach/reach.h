@@ -6,6 +6,7 @@
 #define STORAGE_REACH_H
 
 #include "answer.h"
+#include "holds/holds.h"
 #include "node/node.h"
 
 /* ---- route.c --------------------------------------------------------------------------------- */
@@ -34,6 +35,7 @@ struct route {
     uint32_t table_id, first_id, partition;
     uint64_t naming;      /* N5: of the table, when the request first went to a partition */
     uint32_t any_replica; /* a replica may answer even if it is not the leader */
+    uint32_t is_unnamed;  /* no parameter names the table, so the handler reports its deletion */
     /* Called on the loop of the partition. It may queue req->task, which does route_resume. */
     void (*run)(struct route *r, const struct table *t, struct partition *p);
 };
@@ -65,7 +67,10 @@ int naming_differs(struct kvs_request *req, const struct table *t);
  * if it waits for a newer map and will be started again. map_version is the index of the parameter
  * that has the version of the client's map. */
 const struct table *route_table(struct storage *s, struct kvs_request *req, uint32_t map_version);
-/* The same for a request that goes on with route_key or route_partition. A server that is still
+/* The same for a table that the body names. */
+const struct table *route_table_named(struct storage *s, struct kvs_request *req,
+                                      struct kvs_slice name, uint32_t map_version);
+/* Like route_table, for a request that goes on with route_key or route_partition. A server that is still
  * reading its own data forwards it. */
 const struct table *route_table_early(struct storage *s, struct kvs_request *req,
                                       uint32_t map_version);
@@ -161,6 +166,14 @@ void answer_undecided(struct storage *s, struct kvs_request *req);
  * callback, so the write had begun. */
 void answer_write_failed(struct storage *s, struct kvs_request *req, int rc, int from_callback);
 
+/* Says what a request has waited for in vain. The text fits into HELD_DETAIL_SIZE. */
+#define HELD_DETAIL_SIZE 320u
+const char *held_detail(const struct storage *s, const struct hold_wait *w,
+                        char room[HELD_DETAIL_SIZE]);
+void problem_held(struct kvs_request *req, const char *detail);
+/* Whether the request may go on. Otherwise it waits, or has been answered. */
+int route_has_turn(const struct route *r, const struct hold_wait *w, enum hold_turn turn);
+
 /* ---- gather.c -------------------------------------------------------------------------------- */
 
 /* A question to several loops and servers, each of which has a part of the answer. They work in
@@ -192,8 +205,8 @@ struct away {
     void (*answered)(struct away *a, int rc);
 };
 void gather_away(struct storage *s, struct away *a);
-/* After KVS_EUNREACHABLE: whether the server has responded, but had no memory for the call. */
-int away_had_no_room(const struct away *a);
+/* After KVS_EUNREACHABLE: whether the server has responded with a 503 that has this code. */
+int away_was_refused(const struct away *a, const char *code, struct kvs_problem_seen *ret);
 /* The address to use for this attempt, allocated in the request's arena. */
 const char *away_peer(struct kvs_request *req, const struct map_node *node);
 

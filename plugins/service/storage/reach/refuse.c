@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Describes why a write failed, and whether it may still take effect; see reach.h. */
+#include <stdio.h>
+
 #include "reach/reach.h"
 
 void problem_stopping(struct kvs_request *req)
@@ -53,8 +55,8 @@ struct kvs_problem write_problem(int rc, int begun, const char **ret_detail)
          {.status = 503, .code = "not_enough_replicas", .retryable = 1, .retry_after_ms = 1000}},
         {KVS_ETOOBIG,
          0,
-         "an atomic batch is written in one step, and this batch is too large for that: send fewer "
-         "operations, or fewer index keys",
+         "a transaction is written in one step, and this one is too large for that: send fewer "
+         "operations, smaller values, or fewer index keys",
          {.status = 413, .code = "too_large"}},
         {KVS_ENOTFOUND, 0, "the table was deleted", {.status = 404, .code = "table_not_found"}},
         {KVS_EUNREACHABLE,
@@ -135,6 +137,38 @@ void answer_undecided(struct storage *s, struct kvs_request *req)
         kvs_postpone(req, status_no_leader(req), "not_committed", 100, UNDECIDED);
         kvs_complete(s->host, req);
     }
+}
+
+const char *held_detail(const struct storage *s, const struct hold_wait *w,
+                        char room[HELD_DETAIL_SIZE])
+{
+    const struct table *t = map_table_of_lineage(loop_here(s)->map, w->home_id);
+
+    if (t == NULL) {
+        return "other transactions have been using an item for three seconds: try again";
+    }
+    (void)snprintf(room, HELD_DETAIL_SIZE,
+                   "an item is held by a transaction that partition %s/%u has not finished for "
+                   "three seconds. Try again; if it lasts, kvsctl cluster status says what that "
+                   "partition lacks",
+                   t->name, table_partition(t, w->home_key));
+    return room;
+}
+
+void problem_held(struct kvs_request *req, const char *detail)
+{
+    kvs_postpone(req, 503, "held", 100, "%s", detail);
+}
+
+int route_has_turn(const struct route *r, const struct hold_wait *w, enum hold_turn turn)
+{
+    char room[HELD_DETAIL_SIZE];
+
+    if (KVS_UNLIKELY(turn == TURN_MISSED)) {
+        problem_held(r->req, held_detail(r->svc, w, room));
+        kvs_complete(r->svc->host, r->req);
+    }
+    return turn == TURN_NOW;
 }
 
 int answer_other_layout(struct storage *s, struct kvs_request *req, const struct table *t,

@@ -5,6 +5,8 @@
  *   varint  length of the rest
  *   u8      kind
  *   u8      flags
+ *           [u64 time, u64 id, varint changes]: the origin of a PUT, DELETE or TOUCH. From feature
+ *           level 11
  *   PUT     varint, key; [varint, partition key]; [varint, content type]; [u64 expiry];
  *           [varint, explicit secondary keys]; varint, value
  *   DELETE  varint, key; [varint, partition key]
@@ -37,8 +39,26 @@
 #define RECORD_REPLY  6u
 #define RECORD_TRACES 7u
 
+/* T1: the keys of notes are this prefix, a byte and eight more. No item can get such a key. */
+#define NOTE_PREFIX      "\xff\xffkvs-note\x9d\x41\xe7\x1b\xc6\x8a"
+#define NOTE_PREFIX_SIZE 16u
+#define NOTE_KEY_SIZE    25u
+
+static inline int key_is_of_note(struct kvs_slice key)
+{
+    return key.len == NOTE_KEY_SIZE && memcmp(key.ptr, NOTE_PREFIX, NOTE_PREFIX_SIZE) == 0;
+}
+
+/* T12: the transaction that has written a record, if that has several partition keys or tables. */
+struct origin {
+    uint64_t time_ms; /* 0: there is none */
+    uint64_t id;
+    uint32_t change_count; /* in this table */
+};
+
 struct record {
     uint32_t kind;
+    struct origin origin;
     struct kvs_slice key, partition_key, content_type, indexes, value;
     uint64_t expires_at_ms;
     uint64_t hash, time_ms;         /* for ANSWER, whose key is the idempotency key */

@@ -78,7 +78,8 @@ static void look_at(void *choice, void *entry)
         return;
     }
     c->passed++;
-    if ((it->flags & ITEM_TOMBSTONE) != 0 || it->is_spared) {
+    if ((it->flags & ITEM_TOMBSTONE) != 0 || it->is_spared || it->type == TYPE_NOTE ||
+        item_is_held(c->p, it)) {
         return;
     }
     if (c->passed > PATIENCE || (it->uses == 0 && !item_pending(c->p, it))) {

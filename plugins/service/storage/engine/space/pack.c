@@ -26,6 +26,7 @@ static void look_at(void *step, void *entry)
 
     s->seen++;
     if ((it->flags & (ITEM_PACKED | ITEM_TOMBSTONE)) == ITEM_PACKED &&
+        it->type != TYPE_NOTE && /* its holder points to it */
         item_offset(it) < s->p->purged && !it->is_spared && s->count < STEP_MAX &&
         slabs_is_leaving(s->p->slabs, it, item_own_size(it))) {
         it->is_spared = 1; /* a scan may visit it twice */

@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The course of an attempt; see transactions.h.
+ *
+ *   a read   [reserve] -> read -> verify, if there are several partitions
+ *   others   [reserve] -> home_begin -> prepare, likewise -> home_decide
+ *
+ * The first attempt reserves only if the client asks for that. After a collision, all do (T10). */
+#include "api/transactions/transactions.h"
+
+/* With reservations, an attempt collides only if one has ended meanwhile. */
+#define ATTEMPTS_MAX 8u
+
+static void attempt_begin(struct coordinator *c);
+
+static void step_begin(struct party *party, enum step_kind kind, uint64_t attempt)
+{
+    const struct coordinator *c = party->c;
+
+    message_begin(c->route.svc, &party->message,
+                  &(struct step_head){kind, party->to, attempt, c->reservation, c->keep_ms});
+    party->may_hold = 1;
+}
+
+static void operations_put(const struct party *party, struct kvs_buf *b)
+{
+    const struct batch_request *request = party->c->b;
+
+    kvs_buf_varint(b, request->max_bytes);
+    kvs_buf_varint(b, party->count);
+    for (uint32_t i = 0; i < party->count; i++) {
+        operation_put(b, &request->ops[party->places[i].index].op);
+    }
+}
+
+/* Has `send` ask each party but the home. They count as one more, until all have been asked. */
+static void parties_ask(struct coordinator *c, void (*send)(struct party *party),
+                        void (*then)(struct coordinator *c))
+{
+    struct attempt *a = &c->attempt;
+
+    a->awaited_count = 1;
+    for (struct party *party = a->parties; party < a->parties + a->party_count; party++) {
+        if (party != a->home) {
+            a->awaited_count++;
+            send(party);
+        }
+    }
+    if (--a->awaited_count == 0) {
+        then(c);
+    }
+}
+
+/* ---- endings --------------------------------------------------------------------------------- */
+
+void attempt_abort(struct coordinator *c, uint32_t keep_ms)
+{
+    struct attempt *a = &c->attempt;
+
+    home_release(c, keep_ms); /* T6: first, so that nothing can be decided */
+    for (struct party *party = a->parties; party < a->parties + a->party_count; party++) {
+        if (party != a->home && party->may_hold) {
+            party->to.naming = 0;
+            party->may_hold = 0;
+            message_tell(c->route.svc, &(struct step_head){STEP_ABORT, party->to, a->id,
+                                                           c->reservation, keep_ms});
+        }
+    }
+}
+
+void coordinator_end(struct coordinator *c)
+{
+    admit_end(c->route.svc, &c->ticket);
+    plan_end(c);
+    kvs_buf_fini(&c->outcome);
+    kvs_buf_fini(&c->decision);
+}
+
+void coordinator_respond(struct coordinator *c)
+{
+    struct kvs_request *req = c->route.req;
+
+    if (c->outcome.failed) {
+        kvs_no_memory(req);
+    } else {
+        response_give(c->b, kvs_buf_slice(&c->outcome));
+    }
+    kvs_response_header(req, "KVS-Served-By", c->route.svc->host->node_id);
+    if (c->is_replayed) {
+        kvs_response_header(req, "KVS-Replayed", "true");
+    }
+    coordinator_end(c);
+    kvs_complete(c->route.svc->host, req);
+}
+
+static void answer_trouble(struct coordinator *c)
+{
+    struct storage *s = c->route.svc;
+    struct kvs_request *req = c->route.req;
+    const struct attempt *a = &c->attempt;
+
+    if (a->trouble == TROUBLE_STALE) {
+        coordinator_end(c);
+        answer_no_leader(s, req, "a partition of this transaction has no leader");
+        return;
+    }
+    if (a->trouble == TROUBLE_ERROR) {
+        kvs_problem(req, &a->problem, "%s", a->detail);
+    } else {
+        kvs_postpone(req, 503, "held", 100,
+                     "other transactions keep using the items of this one: try again");
+    }
+    coordinator_end(c);
+    kvs_complete(s->host, req);
+}
+
+void attempt_fail(struct coordinator *c)
+{
+    struct storage *s = c->route.svc;
+    const struct attempt *a = &c->attempt;
+    int goes_on = a->trouble == TROUBLE_COLLISION && c->attempt_count < ATTEMPTS_MAX &&
+                  !kvs_canceled(c->route.req);
+
+    attempt_abort(c, goes_on ? RESERVED_MS_MAX : 0);
+    if (a->trouble == TROUBLE_COLLISION) {
+        s->host->metric_add(s->host->ctx, s->metrics[METRIC_COLLISIONS], 1);
+    }
+    if (goes_on) {
+        plan_end(c);
+        attempt_begin(c);
+    } else if (a->trouble == TROUBLE_FAILURE) {
+        kvs_buf_clear(&c->outcome);
+        kvs_buf_u8(&c->outcome, RESPONSE_FAILURE);
+        failure_put(&c->outcome, &a->failure);
+        coordinator_respond(c);
+    } else {
+        answer_trouble(c);
+    }
+}
+
+/* ---- T9: reads ------------------------------------------------------------------------------- */
+
+static void read_end(struct coordinator *c)
+{
+    if (c->attempt.trouble != TROUBLE_NONE) {
+        attempt_fail(c);
+        return;
+    }
+    results_join(c, &c->outcome);
+    coordinator_respond(c);
+}
+
+static void on_verified(struct message *m, int rc)
+{
+    struct party *party = (struct party *)m;
+
+    party->may_hold = !party_answered(party, STEP_VERIFY, rc);
+    if (--party->c->attempt.awaited_count == 0) {
+        read_end(party->c);
+    }
+}
+
+static void verify_send(struct party *party)
+{
+    step_begin(party, STEP_VERIFY, party->c->attempt.id);
+    message_send(party->c->route.svc, &party->message, on_verified);
+}
+
+static void read_verify(struct coordinator *c)
+{
+    if (c->attempt.trouble != TROUBLE_NONE || c->attempt.party_count == 1) {
+        read_end(c);
+    } else {
+        parties_ask(c, verify_send, read_end);
+    }
+}
+
+static void on_read(struct message *m, int rc)
+{
+    struct party *party = (struct party *)m;
+    struct coordinator *c = party->c;
+
+    (void)party_answered(party, STEP_READ, rc);
+    party->may_hold = c->is_reserved || c->attempt.party_count > 1;
+    if (--c->attempt.awaited_count == 0) {
+        read_verify(c);
+    }
+}
+
+static void read_send(struct party *party)
+{
+    const struct attempt *a = &party->c->attempt;
+
+    step_begin(party, STEP_READ, a->party_count > 1 ? a->id : 0);
+    operations_put(party, &party->message.body);
+    message_send(party->c->route.svc, &party->message, on_read);
+}
+
+/* ---- T2: prepares ---------------------------------------------------------------------------- */
+
+static void on_vote(struct message *m, int rc)
+{
+    struct party *party = (struct party *)m;
+
+    (void)party_answered(party, STEP_PREPARE, rc);
+    if (--party->c->attempt.awaited_count == 0) {
+        home_decide(party->c);
+    }
+}
+
+static void prepare_send(struct party *party)
+{
+    const struct coordinator *c = party->c;
+    struct kvs_buf *b = &party->message.body;
+
+    step_begin(party, STEP_PREPARE, c->attempt.id);
+    kvs_buf_u32(b, c->attempt.home->to.first_id);
+    kvs_buf_sized(b, c->name.home_key);
+    kvs_buf_varint(b, party->first_vote);
+    operations_put(party, b);
+    message_send(c->route.svc, &party->message, on_vote);
+}
+
+void attempt_prepare(struct coordinator *c)
+{
+    parties_ask(c, prepare_send, home_decide);
+}
+
+/* ---- T10: reservations ----------------------------------------------------------------------- */
+
+static void attempt_run(struct coordinator *c)
+{
+    if (c->only_reads) {
+        parties_ask(c, read_send, read_verify);
+    } else {
+        home_begin(c);
+    }
+}
+
+static void reserve_send(struct party *party);
+
+static void on_reserved(struct message *m, int rc)
+{
+    struct party *party = (struct party *)m;
+    struct coordinator *c = party->c;
+
+    if (!party_answered(party, STEP_RESERVE, rc)) {
+        if (c->only_reads) {
+            attempt_fail(c);
+        } else {
+            home_decide(c); /* an earlier attempt may be the cause */
+        }
+    } else if (party + 1 < c->attempt.parties + c->attempt.party_count) {
+        reserve_send(party + 1);
+    } else {
+        attempt_run(c);
+    }
+}
+
+/* A client reserves what it reads, in order to write it afterwards. */
+static void reserve_send(struct party *party)
+{
+    const struct coordinator *c = party->c;
+
+    step_begin(party, STEP_RESERVE, 0);
+    for (uint32_t i = 0; i < party->count; i++) {
+        kvs_buf_u64(&party->message.body, hold_of(&c->b->ops[party->places[i].index].op) |
+                                              (c->keep_ms != 0 ? HOLD_WRITES : 0));
+    }
+    message_send(c->route.svc, &party->message, on_reserved);
+}
+
+static void attempt_begin(struct coordinator *c)
+{
+    int reserves = c->attempt_count++ > 0 || c->keep_ms != 0;
+
+    plan_make(c);
+    if (c->attempt.trouble != TROUBLE_NONE) {
+        attempt_fail(c);
+    } else if (reserves) {
+        c->reservation = c->reservation != 0 ? c->reservation : ~c->attempt.id | 1;
+        c->is_reserved = 1;
+        reserve_send(c->attempt.parties);
+    } else {
+        attempt_run(c);
+    }
+}
+
+void coordinator_run(struct coordinator *c)
+{
+    const struct kvs_host *host = c->route.svc->host;
+
+    kvs_buf_init(&c->outcome, host, &transaction_memory);
+    kvs_buf_init(&c->decision, host, &transaction_memory);
+    attempt_begin(c);
+}

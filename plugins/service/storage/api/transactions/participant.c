@@ -1,0 +1,329 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Takes a step of a transaction on the leader of a partition; see transactions.h. */
+#include "api/transactions/transactions.h"
+
+struct step {
+    struct route route; /* must be first */
+    struct step_head head;
+    struct kvs_reader in; /* what follows the head */
+    struct preparation preparation;
+    struct write_op *ops; /* NULL until they are read */
+    uint32_t count;
+    uint64_t max_bytes;
+    struct hold_wait wait;
+    struct ticket ticket;
+    struct write_batch wb;   /* with which the reply waits */
+    struct partition *voter; /* it adds its floor to the reply; or NULL */
+    struct kvs_buf reply;
+};
+
+/* ---- replies --------------------------------------------------------------------------------- */
+
+static void reply_begin(struct step *st, enum reply reply)
+{
+    kvs_buf_init(&st->reply, st->route.svc->host, &transaction_memory);
+    kvs_buf_u8(&st->reply, (uint8_t)reply);
+}
+
+static void reply_send(struct step *st)
+{
+    kvs_respond_buf(st->route.req, 200, "application/octet-stream", &st->reply);
+    kvs_complete(st->route.svc->host, st->route.req);
+}
+
+static void reply_only(struct step *st, enum reply reply)
+{
+    reply_begin(st, reply);
+    reply_send(st);
+}
+
+static void step_refuse(struct step *st, int rc, int from_callback)
+{
+    kvs_buf_fini(&st->reply);
+    answer_write_failed(st->route.svc, st->route.req, rc, from_callback);
+}
+
+static void on_settled(struct write_batch *wb, int rc)
+{
+    struct step *st = KVS_CONTAINER_OF(wb, struct step, wb);
+
+    if (rc != 0) {
+        step_refuse(st, rc, 1);
+        return;
+    }
+    if (st->voter != NULL) {
+        kvs_buf_u64(&st->reply, partition_floor(st->voter)); /* T12: from after the commit */
+    }
+    reply_send(st);
+}
+
+/* Sends the reply when `await` allows it. */
+static void reply_after(struct step *st, struct partition *p,
+                        int (*await)(struct partition *p, struct write_batch *wb))
+{
+    int rc;
+
+    kvs_buf_count(&st->reply);
+    st->wb = (struct write_batch){.ops = st->ops, .count = st->count, .acks = 2, .cb = on_settled};
+    rc = await(p, &st->wb);
+    if (rc != 0) {
+        step_refuse(st, rc, 0);
+    }
+}
+
+/* ---- operations ------------------------------------------------------------------------------ */
+
+static int only_read(const struct write_op *ops, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (!op_only_reads(&ops[i])) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+/* Returns 0 after responding. */
+static int operations_read(struct step *st)
+{
+    struct kvs_request *req = st->route.req;
+    struct kvs_reader *in = &st->in;
+    struct preparation *prep = &st->preparation;
+    int is_prepare = st->head.kind == STEP_PREPARE;
+
+    if (st->ops != NULL) {
+        return 1;
+    }
+    if (is_prepare) {
+        prep->home_id = kvs_read_u32(in);
+        prep->home_key = kvs_read_sized(in);
+        prep->first_number = (uint32_t)kvs_read_varint(in);
+    }
+    st->max_bytes = kvs_read_varint(in);
+    st->count = (uint32_t)kvs_read_varint(in);
+    st->ops = operations_take(in, st->count, &req->arena);
+    if (st->ops != NULL && is_prepare) {
+        prep->votes = kvs_arena_alloc(&req->arena, st->count * sizeof *prep->votes);
+    }
+    if (kvs_arena_failed(&req->arena) || (st->ops == NULL && !in->failed)) {
+        answer_unreadable(st->route.svc, req, KVS_ENOMEM, NULL);
+        return 0;
+    }
+    if (!kvs_read_done(in) || st->max_bytes > KVS_ANSWER_BYTES_MAX ||
+        prep->home_key.len > KVS_KEY_SIZE_MAX || (!is_prepare && !only_read(st->ops, st->count))) {
+        answer_malformed(st->route.svc, req, "the operations are malformed");
+        return 0;
+    }
+    return 1;
+}
+
+static void votes_put(struct step *st)
+{
+    const struct preparation *prep = &st->preparation;
+    struct kvs_buf votes;
+
+    kvs_buf_init(&votes, st->route.svc->host, &transaction_memory);
+    for (uint32_t i = 0; i < prep->vote_count; i++) {
+        vote_put(&votes, &prep->votes[i]);
+    }
+    kvs_buf_sized(&st->reply, kvs_buf_slice(&votes));
+    st->reply.failed |= votes.failed;
+    kvs_buf_fini(&votes);
+}
+
+/* Replies with what partition_prepare or partition_observe has returned. */
+static void execution_tell(struct step *st, const struct table *t, struct partition *p,
+                           struct execution *x, int rc)
+{
+    struct storage *s = st->route.svc;
+    int has_voted = rc == 0 && st->head.kind == STEP_PREPARE;
+    struct failure failure;
+
+    reply_begin(st, rc == 0 ? REPLY_DONE : rc == STEP_FAILED ? REPLY_FAILED : REPLY_NO);
+    if (has_voted) {
+        votes_put(st);
+        st->voter = p;
+    }
+    for (uint32_t i = 0; rc == 0 && i < st->count; i++) {
+        result_put(&st->reply, &x->arena, &st->ops[i]);
+    }
+    if (rc == STEP_FAILED) {
+        failure = failure_of(s, t, x);
+        failure_put(&st->reply, &failure);
+    }
+    execution_fini(x, s);
+    if (rc < 0) {
+        step_refuse(st, rc, 0);
+    } else if (rc == STEP_COLLIDED) {
+        reply_send(st);
+    } else {
+        reply_after(st, p, has_voted ? partition_await_commit : partition_await_reads);
+    }
+}
+
+/* ---- steps ----------------------------------------------------------------------------------- */
+
+static void step_prepare(struct step *st, const struct table *t, struct partition *p)
+{
+    struct storage *s = st->route.svc;
+    struct preparation *prep = &st->preparation;
+    struct execution x;
+    enum verdict verdict;
+    int rc;
+
+    /* Until it is applied, the data is in the intent, too. */
+    verdict =
+        admit(s, &st->ticket, 2 * operations_size(p, st->ops, st->count), &st->route.req->task);
+    if (verdict == WAIT) {
+        return;
+    }
+    execution_init(&x, s, st->ops, st->count, st->max_bytes);
+    x.wb.verdict = verdict;
+    prep->wb = &x.wb;
+    prep->attempt = st->head.attempt;
+    prep->reservation = st->head.reservation;
+    rc = partition_prepare(p, prep);
+    prep->wb = NULL;
+    admit_end(s, &st->ticket);
+    if (rc == 0) {
+        partition_release(p, st->head.reservation, st->head.keep_ms);
+    }
+    execution_tell(st, t, p, &x, rc);
+}
+
+static void step_read(struct step *st, const struct table *t, struct partition *p)
+{
+    struct route *r = &st->route;
+    struct execution x;
+    int rc;
+
+    if (!route_has_turn(r, &st->wait,
+                        partition_await_read(p, &st->wait, st->ops, st->count, &r->req->task))) {
+        return;
+    }
+    execution_init(&x, r->svc, st->ops, st->count, st->max_bytes);
+    rc = partition_observe(p, &x.wb, st->head.attempt);
+    if (rc == 0 && st->head.attempt == 0) {
+        partition_release(p, st->head.reservation, st->head.keep_ms);
+    }
+    execution_tell(st, t, p, &x, rc);
+}
+
+static void step_verify(struct step *st, struct partition *p)
+{
+    if (!partition_is_unchanged(p, st->head.attempt)) {
+        reply_only(st, REPLY_NO);
+        return;
+    }
+    partition_release(p, st->head.reservation, st->head.keep_ms);
+    reply_begin(st, REPLY_DONE);
+    reply_after(st, p, partition_await_reads);
+}
+
+static void step_reserve(struct step *st, struct partition *p)
+{
+    struct route *r = &st->route;
+
+    if (route_has_turn(
+            r, &st->wait,
+            partition_reserve(p, &st->wait, st->head.reservation, st->in.rest, &r->req->task))) {
+        reply_only(st, REPLY_DONE);
+    }
+}
+
+static void step_apply(struct step *st, struct partition *p)
+{
+    struct kvs_reader *in = &st->in;
+    struct origin origin = {.time_ms = kvs_read_u64(in), .id = st->head.attempt};
+    uint32_t remembers = kvs_read_u8(in);
+    int rc = 0;
+
+    reply_begin(st, REPLY_DONE);
+    while (rc == 0 && in->rest.len > 0) {
+        struct vote vote = vote_take(in);
+        struct version first = {0};
+
+        origin.change_count = vote.change_count;
+        rc = in->failed ? KVS_EPEER : partition_apply(p, &origin, &vote, remembers, &first);
+        kvs_buf_u32(&st->reply, first.epoch);
+        kvs_buf_u64(&st->reply, first.offset);
+    }
+    if (rc != 0) {
+        step_refuse(st, rc, 0);
+    } else {
+        reply_after(st, p, partition_settle);
+    }
+}
+
+static void step_abort(struct step *st, struct partition *p)
+{
+    partition_release(p, st->head.attempt, 0);
+    partition_release(p, st->head.reservation, st->head.keep_ms);
+    (void)partition_abort(p, st->head.attempt); /* otherwise the partition asks the home */
+    reply_only(st, REPLY_DONE);
+}
+
+static void step_ask(struct step *st, struct partition *p)
+{
+    if (partition_knows_attempt(p, st->head.attempt)) {
+        reply_only(st, REPLY_DONE);
+        return;
+    }
+    reply_begin(st, REPLY_NO);
+    reply_after(st, p, partition_settle);
+}
+
+static void step_run(struct route *r, const struct table *t, struct partition *p)
+{
+    struct step *st = (struct step *)r;
+    enum step_kind kind = st->head.kind;
+
+    if (t->limits.is_frozen) {
+        reply_only(st, REPLY_STALE);
+    } else if (partition_role(p) != PARTITION_LEADER) {
+        answer_no_leader(r->svc, r->req, why_not_led(r, UNCONFIRMED));
+    } else if (kind == STEP_PREPARE || kind == STEP_READ) {
+        if (operations_read(st)) {
+            (kind == STEP_PREPARE ? step_prepare : step_read)(st, t, p);
+        }
+    } else if (kind == STEP_RESERVE) {
+        step_reserve(st, p);
+    } else if (kind == STEP_VERIFY) {
+        step_verify(st, p);
+    } else if (kind == STEP_APPLY) {
+        step_apply(st, p);
+    } else if (kind == STEP_ABORT) {
+        step_abort(st, p);
+    } else {
+        step_ask(st, p);
+    }
+}
+
+void transactions_step(void *self, struct kvs_request *req)
+{
+    struct storage *s = self;
+    struct step *st = kvs_arena_xcalloc(&req->arena, sizeof *st);
+    const struct address *to = &st->head.to;
+    const struct table *t;
+
+    if (answer_without_map(s, req)) {
+        return;
+    }
+    st->route = (struct route){.svc = s, .req = req, .run = step_run, .is_unnamed = 1};
+    st->in = kvs_read_begin(req->body);
+    st->head = head_take(&st->in);
+    t = map_table_of_lineage(loop_here(s)->map, to->first_id);
+    if (st->in.failed ||
+        (t != NULL && t->id == to->table_id && to->partition >= t->partition_count)) {
+        answer_malformed(s, req, "the step is malformed");
+    } else if (t == NULL ? !lineage_is_gone(loop_here(s)->map, to->first_id)
+                         : t->id < to->table_id) {
+        answer_no_leader(s, req, "this server does not know the table yet");
+    } else if (t == NULL || t->id != to->table_id || t->limits.is_frozen ||
+               (to->naming != 0 && t->naming != to->naming)) {
+        reply_only(st, REPLY_STALE);
+    } else {
+        route_partition(&st->route, t, to->partition);
+    }
+}

@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Checks a transaction, and takes it to its home; see transactions.h. An atomic batch joins at
+ * transaction_of_batch. */
+#include "api/transactions/transactions.h"
+#include "kvs/hashing.h"
+#include "kvs/levels.h"
+#include "redis_slots.h"
+
+#define TRANSACTION_SEED 2u /* of its hash; those of batches are 0 and 1 */
+
+/* ---- checks ---------------------------------------------------------------------------------- */
+
+static int refuse_operation(struct batch_request *b, uint32_t index, const char *detail)
+{
+    problem_at(b->req,
+               &(struct kvs_problem){
+                   .status = 400, .code = "malformed", .outcome = KVS_OUTCOME_NOT_APPLIED},
+               detail, index, (struct version){0});
+    kvs_complete(b->svc->host, b->req);
+    return 1;
+}
+
+static int answer_invalid(struct batch_request *b)
+{
+    int may_write = (b->req->method->flags & KVS_METHOD_WRITE) != 0;
+
+    for (uint32_t i = 0; i < b->count; i++) {
+        if (b->ops[i].wrong != NULL) {
+            return refuse_operation(b, i, b->ops[i].wrong);
+        }
+        if (!may_write && !op_only_reads(&b->ops[i].op)) {
+            return refuse_operation(b, i,
+                                    "a consistent read takes only gets and checks: send a "
+                                    "transaction with writes to POST /v1/transactions");
+        }
+    }
+    return 0;
+}
+
+static int answer_forbidden(struct batch_request *b)
+{
+    struct kvs_request *req = b->req;
+
+    for (const struct named_table *n = b->tables; n != NULL && req->tables != NULL; n = n->next) {
+        if (!kvs_table_in(req->tables, n->name)) {
+            kvs_problem(req,
+                        &(struct kvs_problem){
+                            .status = 403, .code = "forbidden", .role = kvs_role_name(req->access)},
+                        "this token does not cover the table '%.*s'", (int)n->name.len,
+                        n->name.ptr);
+            kvs_complete(b->svc->host, req);
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Whether one of its tables is missing or cannot be used, or has changed since it was parsed. */
+static int answer_tables(struct batch_request *b)
+{
+    for (const struct named_table *n = b->tables; n != NULL; n = n->next) {
+        const struct table *t = route_table_named(b->svc, b->req, n->name, TRANSACTION_MAP_VERSION);
+
+        if (t == NULL ||
+            answer_below_level(b->svc, b->req, t, KVS_LEVEL_TRANSACTIONS, "a transaction")) {
+            return 1;
+        }
+        if (t->naming != n->naming) {
+            transactions_commit(b->svc, b->req);
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static const struct table *table_of(const struct batch_request *b, const struct operation *o)
+{
+    return map_table_by_name(loop_here(b->svc)->map, o->table->name);
+}
+
+/* Whether it has several partition keys or tables. */
+static int is_dated(const struct batch_request *b)
+{
+    for (uint32_t i = 1; i < b->count; i++) {
+        if (b->ops[i].table != b->ops[0].table ||
+            !kvs_slice_eq(placing_key(&b->ops[i].op), placing_key(&b->ops[0].op))) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Whether its items are in one partition by more than chance. */
+static int stays_together(const struct batch_request *b, const struct table *t)
+{
+    uint32_t slot = redis_item_partition(placing_key(&b->ops[0].op), REDIS_SLOT_COUNT);
+
+    if (b->tables->next != NULL || (t->partition_count > 1 && t->limits.slot_ranges == 0)) {
+        return 0;
+    }
+    for (uint32_t i = 1; i < b->count && t->partition_count > 1; i++) {
+        if (redis_item_partition(placing_key(&b->ops[i].op), REDIS_SLOT_COUNT) != slot) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+/* All commands of a Redis database would have to wait for each intent, and a table that syncs later could lose
+ * its part of a transaction. */
+static int answer_unsupported(struct batch_request *b)
+{
+    for (const struct named_table *n = b->tables; n != NULL; n = n->next) {
+        const struct table *t = map_table_by_name(loop_here(b->svc)->map, n->name);
+        int is_of_redis = t->limits.is_database || t->limits.slot_ranges != 0;
+
+        if ((is_of_redis || t->limits.syncs_later) && !stays_together(b, t)) {
+            kvs_refuse(b->req, 501, "not_supported",
+                       is_of_redis ? "table '%s' is a Redis database, so a transaction must stay "
+                                     "within one of its slots"
+                                   : "table '%s' has durability: interval, so a transaction must "
+                                     "stay within one of its partition keys, or the table needs "
+                                     "another durability",
+                       t->name);
+            kvs_complete(b->svc->host, b->req);
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static int answer_unfit(struct batch_request *b, int is_dated)
+{
+    const struct table *t = NULL;
+
+    for (struct operation *o = b->ops; o < b->ops + b->count; o++) {
+        t = o > b->ops && o->table == o[-1].table ? t : table_of(b, o);
+        if (answer_misplaced(b->svc, b->req, t, &o->op) ||
+            answer_not_shared(b->svc, b->req, t, &o->op)) {
+            return 1;
+        }
+    }
+    return is_dated && answer_unsupported(b);
+}
+
+/* ---- the way to the home --------------------------------------------------------------------- */
+
+static void on_arrival(struct route *r, const struct table *t, struct partition *p)
+{
+    (void)t;
+    (void)p;
+    coordinator_run((struct coordinator *)r);
+}
+
+static void on_claimed(struct write_batch *wb, int rc)
+{
+    struct coordinator *c = KVS_CONTAINER_OF(wb, struct coordinator, wb);
+    struct route *r = &c->route;
+    const struct table *t;
+
+    if (rc == 0 && part_here(r->svc, r->table_id, r->partition, &t) == NULL) {
+        rc = KVS_ENOTLEADER;
+    }
+    if (rc != 0) {
+        answer_write_failed(r->svc, r->req, rc, 0);
+        return;
+    }
+    r->run = on_arrival;
+    route_here(r, t, table_partition(t, c->name.home_key));
+}
+
+static void claim_run(struct route *r, const struct table *t, struct partition *p)
+{
+    struct coordinator *c = (struct coordinator *)r;
+    int rc;
+
+    (void)t;
+    c->wb = batch_claim(c->b, c->name.key, on_claimed);
+    rc = partition_write(p, &c->wb);
+    if (rc != 0) {
+        on_claimed(&c->wb, rc);
+    }
+}
+
+/* As for other writes, the key is first claimed where it is recorded, if that is on this server. */
+static void home_reach(void *arg, const struct table *t)
+{
+    struct coordinator *c = arg;
+    const struct map *m = loop_here(c->route.svc)->map;
+    uint32_t home = table_partition(t, c->name.home_key);
+    uint32_t recorder = route_claims(c->name.key) ? route_home(t, c->name.key) : home;
+
+    if (recorder != home && owner_of(m, t, home) == OWNER_HERE &&
+        owner_of(m, t, recorder) == OWNER_HERE) {
+        c->route.run = claim_run;
+        route_here(&c->route, t, recorder);
+    } else {
+        c->route.run = on_arrival;
+        route_partition(&c->route, t, home);
+    }
+}
+
+static struct coordinator *coordinator_new(struct batch_request *b, struct kvs_slice key)
+{
+    struct coordinator *c = kvs_arena_xcalloc(&b->req->arena, sizeof *c);
+
+    c->route = (struct route){.svc = b->svc, .req = b->req, .is_unnamed = 1};
+    c->b = b;
+    c->name = (struct request_name){key, b->hash, placing_key(&b->ops[0].op)};
+    c->is_dated = (uint32_t)is_dated(b);
+    c->only_reads = 1;
+    for (uint32_t i = 0; i < b->count; i++) {
+        c->only_reads &= (uint32_t)op_only_reads(&b->ops[i].op);
+    }
+    return c;
+}
+
+/* `t` is the table of the first operation. */
+static void coordinator_begin(struct coordinator *c, const struct table *t)
+{
+    struct storage *s = c->route.svc;
+    struct inquiry *q;
+
+    if (answer_unfit(c->b, c->is_dated && !c->only_reads)) {
+        return;
+    }
+    if (c->only_reads) {
+        coordinator_run(c);
+        return;
+    }
+    q = owner_of(loop_here(s)->map, t, table_partition(t, c->name.home_key)) == OWNER_HERE
+            ? inquiry_new(s, c->route.req, t, c->name.key)
+            : NULL;
+    if (q == NULL) {
+        home_reach(c, t);
+        return;
+    }
+    inquiry_add_key(q, c->name.home_key);
+    inquiry_run(q, home_reach, c);
+}
+
+void transaction_of_batch(struct batch_request *b, const struct table *t)
+{
+    b->tables = kvs_arena_xcalloc(&b->req->arena, sizeof *b->tables);
+    b->tables->name = kvs_slice_str(kvs_arena_xstrdup(&b->req->arena, kvs_slice_str(t->name)));
+    b->tables->naming = t->naming;
+    for (uint32_t i = 0; i < b->count; i++) {
+        b->ops[i].table = b->tables;
+    }
+    coordinator_begin(coordinator_new(b, kvs_arg(b->req, BATCH_IDEMPOTENCY_KEY)), t);
+}
+
+/* ---- POST /v1/transactions ------------------------------------------------------------------- */
+
+static void transaction_go(struct batch_request *b)
+{
+    struct kvs_request *req = b->req;
+    const struct table *t = table_of(b, &b->ops[0]);
+    struct kvs_slice key = kvs_arg(req, TRANSACTION_IDEMPOTENCY_KEY);
+    struct kvs_slice reservation = kvs_arg(req, TRANSACTION_RESERVATION);
+    struct coordinator *c;
+
+    b->hash = key.ptr == NULL ? 0 : batch_hash(b, TRANSACTION_SEED);
+    b->acks =
+        kvs_arg_given(req, TRANSACTION_ACKS) ? (uint32_t)req->args[TRANSACTION_ACKS].u : t->acks;
+    c = coordinator_new(b, key);
+    c->reservation = reservation.ptr == NULL ? 0 : kvs_hash64(reservation, 0) | 1;
+    c->is_reserved = reservation.ptr != NULL;
+    c->keep_ms = (uint32_t)req->args[TRANSACTION_RESERVE].u;
+    coordinator_begin(c, t);
+}
+
+static void read_on(struct kvs_task *task)
+{
+    struct batch_request *b = KVS_CONTAINER_OF(task, struct batch_request, later);
+    const char *detail = NULL;
+    int rc = batch_read(b, NULL, &detail);
+
+    if (rc == KVS_EBUSY) {
+        batch_later(b, read_on);
+    } else if (rc != 0) {
+        batch_refuse(b, rc, detail);
+    } else if (b->count == 0) {
+        response_give(b, kvs_slice((const char[]){RESPONSE_RESULTS}, 1));
+        kvs_complete(b->svc->host, b->req);
+    } else if (!answer_forbidden(b) && !answer_invalid(b) && !answer_tables(b)) {
+        transaction_go(b);
+    }
+}
+
+void transactions_commit(void *self, struct kvs_request *req)
+{
+    struct batch_request *b;
+
+    if (answer_without_map(self, req)) {
+        return;
+    }
+    if (kvs_arg_given(req, TRANSACTION_RESERVE) && !kvs_arg_given(req, TRANSACTION_RESERVATION)) {
+        answer_malformed(self, req,
+                         "`reserve` needs `reservation`, an id with which the next transaction "
+                         "uses the items");
+        return;
+    }
+    b = kvs_arena_xcalloc(&req->arena, sizeof *b);
+    b->svc = self;
+    b->req = req;
+    b->body = req->body;
+    b->atomic = b->is_transaction = b->names_tables = 1;
+    b->ndjson = (uint32_t)text_is_media(req->content_type, NDJSON);
+    b->max_bytes = req->args[TRANSACTION_MAX_BYTES].u;
+    read_on(&b->later);
+}

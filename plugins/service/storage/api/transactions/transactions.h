@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Shared by the files for transactions. T1 to T17 are the rules in ../../transactions.md.
+ *
+ *   request.c      checks a request, and takes it to its home
+ *   plan.c         sorts its operations by partition, and collects what the partitions reply
+ *   attempt.c      the course of an attempt: reserving, reading, preparing; repeats it
+ *   home.c         executes the home's operations, decides, and recalls earlier attempts
+ *   response.c     results and failures, as they are remembered and as the client gets them
+ *   message.c      sends a step to a partition
+ *   operations.c   operations in messages, and their execution
+ *   participant.c  takes a step
+ *   delivery.c     has the intents of a decision applied
+ *   upkeep.c       finds notes that nobody looks after
+ *
+ * A coordinator stays on one loop: that of its home, or for a read that of its request. */
+#ifndef STORAGE_TRANSACTIONS_H
+#define STORAGE_TRANSACTIONS_H
+
+#include "api/batch.h"
+#include "holds/steps.h"
+
+extern const struct kvs_mem_tag transaction_memory;
+
+/* ---- message.c ------------------------------------------------------------------------------- */
+
+/* A message has a head, and then:
+ *
+ *   RESERVE  holds (holds.h)
+ *   PREPARE  u32 first id of the home's table, sized partition key of the home, varint number of
+ *            the first intent, operations
+ *   READ     operations. Its attempt is 0 if no VERIFY follows
+ *   APPLY    u64 time, u8 whether to remember the versions, votes
+ *
+ * A reply begins with a u8 enum reply. After REPLY_DONE follow:
+ *
+ *   PREPARE  sized votes, a sized result for each operation, u64 floor
+ *   READ     a sized result for each operation
+ *   APPLY    for each vote, the version of its first record: u32 epoch, u64 offset */
+enum step_kind {
+    STEP_RESERVE = 1,
+    STEP_PREPARE,
+    STEP_READ,
+    STEP_VERIFY,
+    STEP_APPLY,
+    STEP_ABORT, /* also ends a read */
+    STEP_ASK,   /* T6: is the attempt open or decided? */
+};
+
+enum reply {
+    REPLY_DONE,
+    REPLY_NO,     /* the step has collided, the items have changed, or the attempt is unknown */
+    REPLY_FAILED, /* a failure follows */
+    REPLY_STALE,  /* the table is frozen, or was split, renamed or deleted */
+};
+
+struct address {
+    uint32_t first_id, table_id, partition;
+    uint64_t naming; /* 0: the table may have any name */
+};
+
+struct step_head {
+    enum step_kind kind;
+    struct address to;
+    uint64_t attempt;
+    /* The reservation that the step uses or makes. A step that ends the partition's part in the
+     * attempt releases it after keep_ms. */
+    uint64_t reservation;
+    uint32_t keep_ms;
+};
+
+struct message {
+    struct kvs_call call; /* must be first */
+    LIST_ENTRY(message) link;
+    struct address to;
+    uint32_t leader_epoch, is_canceled;
+    struct kvs_buf body;
+    /* rc is 0 if call.status and call.reply are valid, or KVS_ECANCELED if the partition has got
+     * another leader. May be called before message_send returns. */
+    void (*answered)(struct message *m, int rc);
+};
+
+struct address address_of(const struct table *t, uint32_t partition);
+/* Begins m->body, to which the caller appends the rest. */
+void message_begin(struct storage *s, struct message *m, const struct step_head *head);
+void message_send(struct storage *s, struct message *m, void (*answered)(struct message *, int));
+/* Sends a step that has only a head, and ignores its reply. */
+void message_tell(struct storage *s, const struct step_head *head);
+struct step_head head_take(struct kvs_reader *in);
+/* The kind of a reply, with the rest in *ret_in; or -1 if the step has had an error. */
+int reply_open(const struct message *m, int rc, struct kvs_reader *ret_in);
+/* Cancels the messages whose partitions have got other leaders; all, once the loop ends. */
+void messages_look(struct loop *l);
+
+/* ---- operations.c ---------------------------------------------------------------------------- */
+
+/* Operations that are being executed, with the memory for their results. */
+struct execution {
+    struct write_batch wb;
+    struct kvs_arena arena;
+    struct kvs_reservation results;
+    _Atomic uint64_t reserved_bytes;
+    _Atomic int64_t room;
+    uint64_t max_bytes;
+};
+
+void operation_put(struct kvs_buf *b, const struct write_op *op);
+/* Reads so many. The result is in the arena, and points into the input. Returns NULL if out of
+ * memory, or after failing the input. */
+struct write_op *operations_take(struct kvs_reader *in, uint64_t count, struct kvs_arena *arena);
+/* About how much memory they add. */
+uint64_t operations_size(struct partition *p, const struct write_op *ops, uint32_t count);
+void execution_init(struct execution *x, struct storage *s, struct write_op *ops, uint32_t count,
+                    uint64_t max_bytes);
+/* Frees the results. x->wb may still wait for a commit. */
+void execution_fini(struct execution *x, struct storage *s);
+
+/* ---- response.c ------------------------------------------------------------------------------ */
+
+/* The operation that has made a transaction fail. */
+struct failure {
+    uint32_t index, result;
+    struct version version;
+    uint64_t limit;
+    struct kvs_slice detail; /* empty if it has none */
+};
+
+struct failure failure_of(struct storage *s, const struct table *t, const struct execution *x);
+void failure_put(struct kvs_buf *b, const struct failure *f);
+struct failure failure_take(struct kvs_reader *in);
+/* Appends the result of an operation, with its size. */
+void result_put(struct kvs_buf *b, struct kvs_arena *arena, const struct write_op *op);
+
+/* A *response* is a u8 enum response_kind, and then a failure, or a sized result for each
+ * operation. A result is its JSON, in which render_version_text may have left gaps. */
+enum response_kind { RESPONSE_RESULTS = 1, RESPONSE_FAILURE, RESPONSE_LOST };
+
+/* J12: appends the response without the results that are too large to be remembered. */
+void response_abridge(const struct storage *s, struct kvs_slice response, struct kvs_buf *b);
+/* Appends the response with the versions that the first records of its intents have got. */
+void response_fill(struct kvs_slice response, const struct version *firsts, uint32_t count,
+                   struct kvs_buf *b);
+/* Sets the response of the request, in the form of its method. */
+void response_give(struct batch_request *b, struct kvs_slice response);
+/* Sets a problem that has the member `operation`. */
+void problem_at(struct kvs_request *req, const struct kvs_problem *problem, const char *detail,
+                uint32_t index, struct version version);
+
+/* ---- delivery.c ------------------------------------------------------------------------------ */
+
+/* A request that waits until the intents of a decision are applied. */
+struct recipient {
+    LIST_ENTRY(recipient) link;
+    uint64_t since_ns;
+    /* firsts is NULL if that takes too long. */
+    void (*done)(struct recipient *r, const struct version *firsts, uint32_t count);
+};
+
+/* T4: delivers a committed decision of a partition on this loop, unless that is under way. r may be
+ * NULL. */
+void delivery_join(struct storage *s, const struct address *home, uint64_t attempt,
+                   struct kvs_slice decision, struct recipient *r);
+/* Repeats what has failed, and ends what nobody needs. */
+void deliveries_look(struct loop *l);
+/* Whether the table was deleted, and not only unknown to an outdated map. */
+int lineage_is_gone(const struct map *m, uint32_t first_id);
+
+/* ---- coordinators ---------------------------------------------------------------------------- */
+
+/* An operation in the order of the plan. */
+struct place {
+    uint32_t index, first_id, partition;
+    struct kvs_slice partition_key; /* empty at the home, which keeps the order of the request */
+};
+
+/* A partition that has operations. */
+struct party {
+    struct message message; /* must be first */
+    struct coordinator *c;
+    struct address to;
+    const struct place *places; /* [count] */
+    uint32_t count, first_vote, vote_count;
+    uint32_t may_hold; /* it may have an intent, an observer or a reservation */
+};
+
+/* What keeps an attempt from succeeding. If there are several, the last one in this list counts. */
+enum trouble { TROUBLE_NONE, TROUBLE_COLLISION, TROUBLE_STALE, TROUBLE_ERROR, TROUBLE_FAILURE };
+
+/* All of it begins anew after a collision. */
+struct attempt {
+    uint64_t id;
+    struct kvs_arena arena;
+    struct party *parties, *home; /* [party_count], in the order of T10; a read has no home */
+    uint32_t party_count, awaited_count;
+    struct write_op *home_ops;
+    struct vote *votes; /* [vote_count] */
+    uint32_t vote_count;
+    uint64_t floor_ms;
+    struct kvs_slice *results; /* by the index of the operation */
+    struct kvs_reservation memory;
+    _Atomic uint64_t reserved_bytes;
+    enum trouble trouble;
+    struct failure failure;     /* of TROUBLE_FAILURE */
+    struct kvs_problem problem; /* these two are of TROUBLE_ERROR */
+    const char *detail;
+};
+
+struct coordinator {
+    struct route route; /* must be first */
+    struct batch_request *b;
+    struct request_name name;
+    uint32_t only_reads;
+    uint32_t is_dated; /* T12: it has several partition keys or tables */
+    uint64_t reservation;
+    uint32_t keep_ms;
+    uint32_t is_reserved; /* partitions may have its reservation */
+    uint32_t attempt_count;
+    struct attempt attempt;
+    struct kvs_task task;
+    struct ticket ticket;
+    struct write_batch wb;  /* with which it waits for its home */
+    struct kvs_buf outcome; /* its response, which it may give after that */
+    struct kvs_buf decision;
+    uint64_t decided; /* the attempt to which the decision belongs */
+    uint32_t is_replayed;
+    struct recipient recipient;
+};
+
+/* plan.c. Begins c->attempt. It has a trouble if a table has changed, or a leader is missing. */
+void plan_make(struct coordinator *c);
+void plan_end(struct coordinator *c);
+/* Notes a trouble, unless the attempt has a worse one. */
+void trouble_note(struct coordinator *c, enum trouble trouble);
+void trouble_fail(struct coordinator *c, const struct party *party, struct failure failure);
+/* A code of partition_write, with which nothing was written. */
+void trouble_code(struct coordinator *c, int rc);
+/* Takes the reply to a step, or notes its trouble. Returns whether the step was done. */
+int party_answered(struct party *party, enum step_kind kind, int rc);
+/* Copies the sized results of the party from the input. */
+void party_results_take(struct party *party, struct kvs_reader *in);
+/* Writes the response that has all results. */
+void results_join(const struct coordinator *c, struct kvs_buf *b);
+
+/* attempt.c. Begins the first attempt. */
+void coordinator_run(struct coordinator *c);
+/* Has the other partitions of an open attempt prepare. home_decide follows. */
+void attempt_prepare(struct coordinator *c);
+/* Has the partitions drop what they may have of the attempt. They keep its reservation for
+ * keep_ms. */
+void attempt_abort(struct coordinator *c, uint32_t keep_ms);
+/* Ends an attempt that has a trouble: begins another one, or responds. */
+void attempt_fail(struct coordinator *c);
+/* Frees what it has, so that the caller can complete the request, or start it again. */
+void coordinator_end(struct coordinator *c);
+/* Gives c->outcome to the client, and ends the coordinator. */
+void coordinator_respond(struct coordinator *c);
+
+/* home.c. These continue a transaction that writes. */
+void home_begin(struct coordinator *c);
+void home_decide(struct coordinator *c);
+/* Closes the attempt, and releases the home's items after keep_ms. */
+void home_release(struct coordinator *c, uint32_t keep_ms);
+
+#endif

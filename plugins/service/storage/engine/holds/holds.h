@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What keeps a request from an item, and how it waits. T1 to T17 are the rules in transactions.md.
+ *
+ * An intent holds its items until its removal is committed (T7). A reservation makes other writers
+ * wait, but exists only in memory, and safety never depends on it (T10).
+ *
+ * Items are named by *holds*: a hash of the name, whose lowest bit says whether the item is
+ * written. A collision of two hashes only makes a request wait. Lists of holds have eight bytes for
+ * each, as kvs_buf_u64 writes them. */
+#ifndef STORAGE_HOLDS_H
+#define STORAGE_HOLDS_H
+
+#include "partition.h"
+
+#define HOLD_WRITES     1u
+#define HOLD_WAIT_MS    3000u
+#define RESERVED_MS_MAX 2000u
+
+uint64_t hold_of(const struct write_op *op);
+
+enum hold_turn {
+    TURN_NOW,
+    TURN_LATER,  /* the task is posted later. It looks for the partition, and asks again */
+    TURN_MISSED, /* the request has waited for HOLD_WAIT_MS */
+};
+
+/* The state of a request that may have to wait. It begins zeroed, and so it is after TURN_NOW. */
+struct hold_wait {
+    uint64_t owner, since_ns;
+    uint64_t horizon; /* a reader waits only for the intents below this offset */
+    /* After TURN_MISSED: the home of the intent, with a key that is valid in this round. The first
+     * id of its table is 0 if a reservation is in the way. */
+    uint32_t home_id;
+    struct kvs_slice home_key;
+};
+
+/* Whether any request may have to wait, or partition_holds_upkeep has work. */
+int partition_has_holds(const struct partition *p);
+
+/* Before partition_write. */
+enum hold_turn partition_await_write(struct partition *p, struct hold_wait *w,
+                                     const struct write_op *ops, uint32_t count,
+                                     struct kvs_task *task);
+/* T7, T8: waits for the intents that wrote these items when it was first called, or any items if
+ * `ops` is NULL. */
+enum hold_turn partition_await_read(struct partition *p, struct hold_wait *w,
+                                    const struct write_op *ops, uint32_t count,
+                                    struct kvs_task *task);
+/* T8: before partition_run. Waits until there are no intents, and admits no new ones meanwhile. */
+enum hold_turn partition_await_calm(struct partition *p, struct hold_wait *w,
+                                    struct kvs_task *task);
+
+/* T10: reserves items for RESERVED_MS_MAX. Those who wait are served in their order. */
+enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint64_t owner,
+                                 struct kvs_slice holds, struct kvs_task *task);
+/* Whether a transaction with this reservation can use the items without passing anybody. */
+int partition_is_free(struct partition *p, uint64_t owner, const struct write_op *ops,
+                      uint32_t count);
+/* Ends the reservations of this owner after keep_ms, which may be 0. Also ends the open attempt or
+ * the read that has this id. */
+void partition_release(struct partition *p, uint64_t owner, uint64_t keep_ms);
+
+/* Called periodically. Ends the reservations and waits that are over. */
+void partition_holds_upkeep(struct partition *p);
+
+#endif
