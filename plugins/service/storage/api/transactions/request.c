@@ -253,21 +253,27 @@ void transaction_of_batch(struct batch_request *b, const struct table *t)
 
 /* ---- POST /v1/transactions ------------------------------------------------------------------- */
 
+/* A consistent read lacks some of the parameters. */
+static struct kvs_arg arg_of(const struct kvs_request *req, uint32_t i)
+{
+    return i < req->method->param_count ? req->args[i] : (struct kvs_arg){0};
+}
+
 static void transaction_go(struct batch_request *b)
 {
     struct kvs_request *req = b->req;
     const struct table *t = table_of(b, &b->ops[0]);
-    struct kvs_slice key = kvs_arg(req, TRANSACTION_IDEMPOTENCY_KEY);
-    struct kvs_slice reservation = kvs_arg(req, TRANSACTION_RESERVATION);
+    struct kvs_slice key = arg_of(req, TRANSACTION_IDEMPOTENCY_KEY).text;
+    struct kvs_slice reservation = arg_of(req, TRANSACTION_RESERVATION).text;
+    struct kvs_arg acks = arg_of(req, TRANSACTION_ACKS);
     struct coordinator *c;
 
     b->hash = key.ptr == NULL ? 0 : batch_hash(b, TRANSACTION_SEED);
-    b->acks =
-        kvs_arg_given(req, TRANSACTION_ACKS) ? (uint32_t)req->args[TRANSACTION_ACKS].u : t->acks;
+    b->acks = acks.text.ptr != NULL ? (uint32_t)acks.u : t->acks;
     c = coordinator_new(b, key);
     c->reservation = reservation.ptr == NULL ? 0 : kvs_hash64(reservation, 0) | 1;
     c->is_reserved = reservation.ptr != NULL;
-    c->keep_ms = (uint32_t)req->args[TRANSACTION_RESERVE].u;
+    c->keep_ms = (uint32_t)arg_of(req, TRANSACTION_RESERVE).u;
     coordinator_begin(c, t);
 }
 
@@ -296,7 +302,8 @@ void transactions_commit(void *self, struct kvs_request *req)
     if (answer_without_map(self, req)) {
         return;
     }
-    if (kvs_arg_given(req, TRANSACTION_RESERVE) && !kvs_arg_given(req, TRANSACTION_RESERVATION)) {
+    if (arg_of(req, TRANSACTION_RESERVE).u != 0 &&
+        arg_of(req, TRANSACTION_RESERVATION).text.ptr == NULL) {
         answer_malformed(self, req,
                          "`reserve` needs `reservation`, an id with which the next transaction "
                          "uses the items");
