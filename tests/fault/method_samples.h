@@ -79,6 +79,7 @@ static const struct sample SAMPLES[] = {
     {"backup.begin", 201, {T, "partition", "1", "prefix", "a"}, NULL},
     {"backup.begin", 200, {T}, NULL},
     {"backup.begin", 201, {T, "partition", "1"}, NULL},
+    {"backup.pause", 200, {T, "partition", "1"}, NULL},
     {"backup.page", 200, {"table", "u", "partition", "0", "cursor", "$cursor"}, NULL},
     {"backup.stop", 204, {"table", "u", "partition", "0", "cursor", "$cursor"}, NULL},
     {"tables.restore", 201, {"table", "new", "replication_factor", "1", "seed", "1"}, "$backup"},

@@ -96,6 +96,10 @@ struct table {
     uint32_t is_alone;        /* B3: a copy that need not leave room */
     uint32_t is_guarded;      /* see table_is_guarded */
     uint32_t is_of_redis;     /* see restrictions_cover */
+    uint32_t is_closed;       /* T16: it is about to be deleted */
+    /* T17: a hash of the source of a restore that has named only some of its tables; or 0. This
+     * table is one of those, or a copy of that source waits for its name. */
+    uint64_t restored_from, replaced_from;
     uint32_t min_isr;
     struct placement *placements;   /* [partition_count] */
     struct part **parts;            /* [partition_count]; NULL: this server has no replica */
@@ -115,6 +119,7 @@ struct map {
     uint32_t left_out_count; /* of the nodes */
     uint32_t feature_level;
     uint32_t has_frozen; /* a table is frozen, for a split or a renaming */
+    uint32_t has_barred; /* a table is closed (T16), or a restore is half done (T17) */
     /* All lower ids have been assigned: if one is missing from the map, its table was dropped. */
     uint32_t next_table_id;
     int me;                  /* index of this server in nodes; -1: it is not registered */

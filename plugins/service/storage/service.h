@@ -182,6 +182,7 @@ struct outgrown {
 struct sums {
     _Atomic uint64_t items, bytes;
     _Atomic uint64_t intents; /* in the partitions that it leads */
+    _Atomic uint64_t stuck;   /* the stream of one of them that has a very old intent; or 0 */
     _Atomic uint64_t behind;  /* records that leaders have and this server has not received yet */
     _Atomic uint64_t full; /* partitions whose writes recently failed because the disk was full */
     _Atomic uint64_t remembered_since_ms; /* of its oldest response; UINT64_MAX: there is none */

@@ -47,6 +47,7 @@ EXAMPLES = {
     "restores.begin": ("?dry_run=true", """--json '{"table": {"partitions": 4}, "existing": "replace"}'"""),
     "restores.finish": ("", """--json '{"keep_as": "notes_replaced"}'"""),
     "backup.begin": ("", "--fail -o notes.backup"),
+    "backup.pause": ("?partition=0", ""),
     "backup.page": ("?partition=0&cursor=$CURSOR", ""),
     "backup.stop": ("?partition=1&cursor=$CURSOR", ""),
     "configuration.set": ("", """--json '{"default_partitions": 16}'"""),

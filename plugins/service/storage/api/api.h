@@ -212,13 +212,23 @@ void backup_end(struct part *part);
 /* Called periodically. Ends a backup that was abandoned, then cleans up after it in small steps.
  * Returns 1 while there is more to clean up. */
 int backup_work(struct part *part, uint64_t now_ms);
+/* Responds with 403 and returns 1 if a caller below the role operator has given this argument. */
+int answer_not_operator(const struct storage *s, struct kvs_request *req, uint32_t arg,
+                        const char *what);
+
+/* ---- backup_pause.c -------------------------------------------------------------------------- */
+
+#define PAUSE_TEXT_SIZE 34u /* of what backup.pause returns, with its NUL */
+
+/* T15: ends the pause that a backup.begin names, if any. Returns 0 if its copy must be refused. */
+int backup_pause_end(struct part *part, const struct kvs_request *req);
 
 /* ---- methods.c ------------------------------------------------------------------------------- */
 
 kvs_handler_fn items_put, items_patch, items_get, items_delete, items_list, items_query,
     items_batch, storage_status, storage_sizes, items_changes, changes_share;
 
-kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore;
+kvs_handler_fn items_share, backup_pause, backup_begin, backup_page, backup_stop, tables_restore;
 kvs_handler_fn partitions_log, partitions_kept;
 int changes_is_stream(const struct kvs_request *req); /* for items_changes */
 enum { INQUIRE_TRANSPORT, INQUIRE_OTHERS };
@@ -227,7 +237,7 @@ kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_plac
 kvs_handler_fn large_keys_layouts, large_keys_describe, large_keys_load, large_keys_check,
     large_keys_repair;
 
-#define STORAGE_METHOD_COUNT 39u
+#define STORAGE_METHOD_COUNT 40u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 
@@ -335,7 +345,8 @@ enum {
     CHANGES_MAP_VERSION,
     CHANGES_ACCEPT,
     CHANGES_LAST_EVENT_ID,
-    CHANGES_OF
+    CHANGES_OF,
+    CHANGES_CLOCK
 };
 enum {
     CALL_TABLE,
@@ -360,8 +371,10 @@ enum {
     BACKUP_ID,
     BACKUP_PREFIX,
     BACKUP_EXACT,
+    BACKUP_PAUSE,
     BACKUP_RESTORE
 };
+enum { PAUSE_YIELD = BACKUP_CURSOR };
 enum { KEYS_TABLE, KEYS_MAP_VERSION, KEYS_PARTITION_KEY, REPAIR_KEY, REPAIR_PARTITION, REPAIR_OF };
 enum { CHECK_PARTITION = KEYS_PARTITION_KEY, CHECK_OF };
 enum {

@@ -24,6 +24,7 @@
 
 #include "api/api.h"
 #include "keys/keys.h"
+#include "times.h"
 
 #define PAGE_BYTES (256u << 10) /* approximate size of a page */
 /* If more lines have piled up, a page ends with the line that reaches this size. */
@@ -230,6 +231,7 @@ static int cursor_read_here(const struct backup *b, struct kvs_slice text, uint6
 static void answer_begun(const struct route *r, struct part *part, uint64_t offset)
 {
     const char *cursor = cursor_text(r, part->backup);
+    uint64_t transaction_ms = partition_latest_transaction(part->partition);
     struct partition_stats st;
     struct kvs_buf b;
 
@@ -239,9 +241,13 @@ static void answer_begun(const struct route *r, struct part *part, uint64_t offs
     kvs_json_str(&b, kvs_slice_str(r->svc->host->node_id));
     kvs_buf_printf(&b,
                    ",\"partition\":%" PRIu32 ",\"leader_epoch\":%" PRIu32 ",\"offset\":%" PRIu64
-                   ",\"items\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"cursor\":\"%s\"}",
+                   ",\"items\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"cursor\":\"%s\"",
                    r->partition, part->leader_epoch, offset, st.item_count,
                    st.key_bytes + st.value_bytes, cursor);
+    if (transaction_ms != 0) { /* T14 */
+        kvs_buf_printf(&b, ",\"transaction_at\":%" PRIu64, transaction_ms);
+    }
+    kvs_buf_append_str(&b, "}");
     kvs_respond_buf(r->req, 201, "application/json", &b);
     if (r->req->response.status != 201) {
         backup_end(part);
@@ -351,6 +357,13 @@ static void begin_copy(struct route *r, const struct table *t, struct partition 
     uint32_t yields = r->req->args[BACKUP_YIELD].u != 0;
     int is_taken = must_wait(part, yields), rc;
 
+    if (!backup_pause_end(part, r->req) && !is_taken) {
+        kvs_refuse(r->req, 409, "conflict",
+                   "this partition has had a transaction or a new leader since its pause: pause "
+                   "all partitions again");
+        kvs_complete(host, r->req);
+        return;
+    }
     if (part->backup == NULL) {
         run_out(part);
     }
@@ -637,22 +650,31 @@ static void begin_table(struct storage *s, struct kvs_request *req)
     kvs_complete(s->host, req);
 }
 
+int answer_not_operator(const struct storage *s, struct kvs_request *req, uint32_t arg,
+                        const char *what)
+{
+    if (!kvs_arg_given(req, arg) || req->access >= KVS_ACCESS_OPERATOR) {
+        return 0;
+    }
+    kvs_problem(req,
+                &(struct kvs_problem){.status = 403,
+                                      .code = "forbidden",
+                                      .role = kvs_role_name(req->access),
+                                      .needs = kvs_role_name(KVS_ACCESS_OPERATOR)},
+                "the caller lacks permission for %s", what);
+    kvs_complete(s->host, req);
+    return 1;
+}
+
 void backup_begin(void *self, struct kvs_request *req)
 {
-    const struct storage *s = self;
-
     if (req->access < KVS_ACCESS_OPERATOR) { /* as an argument, it reaches the leader */
         req->args[BACKUP_YIELD] = (struct kvs_arg){.text = kvs_slice_str("true"), .u = 1};
     }
-    if (kvs_arg_given(req, BACKUP_AT) && req->access < KVS_ACCESS_OPERATOR) {
-        kvs_problem(req,
-                    &(struct kvs_problem){.status = 403,
-                                          .code = "forbidden",
-                                          .role = kvs_role_name(req->access),
-                                          .needs = kvs_role_name(KVS_ACCESS_OPERATOR)},
-                    "the caller lacks permission for `at`, which writes to the log");
-        kvs_complete(s->host, req);
-    } else if (kvs_arg_given(req, BACKUP_PARTITION)) {
+    if (answer_not_operator(self, req, BACKUP_AT, "`at`, which writes to the log")) {
+        return;
+    }
+    if (kvs_arg_given(req, BACKUP_PARTITION)) {
         start(self, req, req->args[BACKUP_DIGEST].u != 0, begin);
     } else {
         begin_table(self, req);

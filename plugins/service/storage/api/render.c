@@ -264,6 +264,10 @@ void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
     if (c->written_at_ms != 0) {
         put_number(b, ",\"written_at\":", c->written_at_ms);
     }
+    if (c->transaction != 0) {
+        kvs_buf_printf(b, ",\"transaction\":{\"id\":\"%016" PRIx64 "\",\"changes\":%" PRIu32 "}",
+                       c->transaction, c->change_count);
+    }
     kvs_buf_append_str(b, "}");
 }
 

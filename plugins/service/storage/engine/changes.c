@@ -84,7 +84,9 @@ static void take_record(const struct change_reader *r, uint32_t kind, const stru
                                          .content_type = one->content_type,
                                          .indexes = one->indexes,
                                          .expires_at_ms = one->expires_at_ms,
-                                         .written_at_ms = written_at_ms});
+                                         .written_at_ms = written_at_ms,
+                                         .transaction = one->origin.id,
+                                         .change_count = one->origin.change_count});
 }
 
 static int take_records(const struct kvs_batch_header *h, struct kvs_slice raw,
@@ -102,7 +104,8 @@ static int take_records(const struct kvs_batch_header *h, struct kvs_slice raw,
 
             r->at = (struct version){version.epoch, version.offset + 1};
             if (kind != 0 && !key_is_of_note(one.key) && is_copied(r->copied, &one)) {
-                take_record(r, kind, &one, version, h->append_time_ms);
+                take_record(r, kind, &one, version,
+                            one.origin.time_ms != 0 ? one.origin.time_ms : h->append_time_ms);
             }
         }
     }

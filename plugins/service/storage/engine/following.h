@@ -18,6 +18,9 @@ struct log_change {
     struct kvs_slice value, content_type, indexes;
     uint64_t expires_at_ms; /* for PUT, COPY and TOUCH; 0: never */
     uint64_t written_at_ms; /* 0 for COPY */
+    /* T12: its transaction, and the number of changes that this has in the table; or 0. */
+    uint64_t transaction;
+    uint32_t change_count;
 };
 
 /* How far the items of a partition have been copied, in the order of their names. */

@@ -8,6 +8,7 @@
  * written, reading waits for the disk. */
 #include "partition_private.h"
 #include "replay.h"
+#include "times.h"
 
 #define BLOCK_SIZE (256u << 10)
 #define BLOCKS     2u
@@ -276,6 +277,19 @@ static int put_traces(const struct partition *p, struct kvs_buf *b, size_t len_m
     return 0;
 }
 
+/* T12: items do not have the times of their transactions. This comes last, so that it covers all
+ * that were read. */
+static void put_latest_transaction(struct partition *p, struct kvs_buf *b)
+{
+    const struct record r = {.kind = RECORD_NOOP,
+                             .origin.time_ms = partition_latest_transaction(p)};
+
+    if (r.origin.time_ms != 0) {
+        put_version(b, 0, 0);
+        record_put(b, &r);
+    }
+}
+
 static void walk_answers(struct snapshot_run *run, struct kvs_buf *b)
 {
     for (uint32_t n = 0; n < run->slice_items && run->answer != NULL && b->len < BLOCK_SIZE; n++) {
@@ -291,6 +305,9 @@ static void walk_answers(struct snapshot_run *run, struct kvs_buf *b)
     }
     run->finished =
         run->traces_done && put_senders(run->p, b, BLOCK_SIZE, run->offset, &run->senders);
+    if (run->finished) {
+        put_latest_transaction(run->p, b);
+    }
 }
 
 void snapshot_answer_goes(struct partition *p, const struct answer *a)
@@ -613,6 +630,9 @@ int partition_export(struct partition *p, struct kvs_slice after, size_t max_byt
     }
     if (done) {
         done = export_senders(&e, kind == 'r' ? where : kvs_slice(NULL, 0));
+    }
+    if (done) {
+        put_latest_transaction(p, b);
     }
     *ret_done = (uint32_t)done;
     return b->failed || meta->failed || ret_next->failed ? KVS_ENOMEM : 0;

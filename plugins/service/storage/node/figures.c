@@ -113,6 +113,35 @@ void figures_begin(struct storage *s)
     }
 }
 
+static void stuck_report(struct storage *s)
+{
+    const struct kvs_host *host = s->host;
+    const struct map *m = loop_here(s)->map;
+    const struct table *t = NULL;
+    char text[192] = "";
+    uint64_t stream = 0;
+
+    for (uint32_t i = 0; i < host->loop_count && m != NULL && t == NULL; i++) {
+        stream = atomic_load_explicit(&s->sums[i].stuck, memory_order_relaxed);
+        t = stream == 0 ? NULL : map_table_by_id(m, (uint32_t)(stream >> 32));
+    }
+    if (t != NULL) {
+        (void)snprintf(text, sizeof text,
+                       "has items in %s/%u that an unfinished transaction has held for more than a "
+                       "minute",
+                       t->name, (uint32_t)stream);
+    }
+    if (host->finding != NULL) {
+        host->finding(host->ctx,
+                      &(struct kvs_finding){
+                          .name = "transaction_stuck",
+                          .text = text,
+                          .advice = "give all partitions a leader and enough replicas in sync, and "
+                                    "free full disks. If a table is lost, delete it with --force",
+                          .is_fault = 1});
+    }
+}
+
 void figures_show(struct storage *s, const struct balance *memory)
 {
     const struct kvs_host *host = s->host;
@@ -124,6 +153,7 @@ void figures_show(struct storage *s, const struct balance *memory)
         behind += atomic_load_explicit(&s->sums[i].behind, memory_order_relaxed);
         full += atomic_load_explicit(&s->sums[i].full, memory_order_relaxed);
     }
+    stuck_report(s);
     host->metric_set(host->ctx, s->metrics[METRIC_ITEMS], (int64_t)items);
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY], (int64_t)memory->used);
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY_LIMIT],

@@ -5,11 +5,13 @@
  * If "delta" is set, the JSON has only the tables that changed after version "since", and the ids
  * of all tables. If "sparse" is set, too, it has only their partitions that changed. The rest is
  * copied from the newest map of this server. While a table is split, every map has "split", with
- * the successor and its placements; while one is renamed, "renaming". */
+ * the successor and its placements; while one is renamed, "renaming"; while transactions must
+ * keep away from some, "bars". */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kvs/hashing.h"
 #include "kvs/procedure.h"
 #include "node/session.h"
 
@@ -421,6 +423,7 @@ static struct table *table_copy(struct storage *s, const struct table *old,
     *t = *old;
     t->successor_count = t->freeze = t->limits.is_frozen = 0; /* see split_read */
     t->namesake_ms = 0;
+    t->restored_from = t->replaced_from = t->is_closed = 0; /* see bars_read */
     t->recounted_ms = t->split_at_ms;
     t->secondaries =
         kvs_calloc(s->host, &storage_service, (t->secondary_count + 1) * sizeof *t->secondaries);
@@ -574,6 +577,26 @@ static void renaming_read(struct map *m, const json_t *renaming)
     }
 }
 
+/* T16, T17: [{"table":id,"closed":true?,"restored":source?,"replaced":source?}..] */
+static void bars_read(struct map *m, const json_t *bars)
+{
+    const json_t *bar;
+    size_t k;
+
+    json_array_foreach(bars, k, bar)
+    {
+        struct table *t = map_table_by_id(m, (uint32_t)number_at(bar, "table"));
+        const char *restored = text_at(bar, "restored"), *replaced = text_at(bar, "replaced");
+
+        if (t != NULL) {
+            m->has_barred = 1;
+            t->is_closed = json_is_true(json_object_get(bar, "closed"));
+            t->restored_from = *restored == '\0' ? 0 : kvs_hash64(kvs_slice_str(restored), 0) | 1;
+            t->replaced_from = *replaced == '\0' ? 0 : kvs_hash64(kvs_slice_str(replaced), 0) | 1;
+        }
+    }
+}
+
 static int sort_tables(struct map *m)
 {
     qsort(m->tables, m->table_count, sizeof m->tables[0], by_name);
@@ -643,6 +666,7 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
               (!is_first(s) || tokens_hold(s, root) == 0);
     if (is_read) {
         renaming_read(m, json_object_get(root, "renaming"));
+        bars_read(m, json_object_get(root, "bars"));
         read_placements(m, json_object_get(root, "partitions"));
     }
     if (!is_read || (json_is_true(json_object_get(root, "sparse")) && !is_placed(m))) {

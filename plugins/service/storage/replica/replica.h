@@ -166,6 +166,7 @@ struct part {
     uint64_t held;                    /* the journal is kept from this offset on, for followers */
     uint64_t hits, misses, evictions; /* of `partition`, as far as the metrics have them */
     uint64_t backup_wanted_ms;        /* when a backup that does not yield was last refused; or 0 */
+    uint64_t paused_ns, pausable_ns;  /* for backups that yield; see backup_pause.c */
     struct part *next_dirty;
     /* J15: its index_findings, for loop 0. `reason` changes only when the map no longer has the
      * index `unfit` as unchecked, so that loop 0 has ceased to read it. */

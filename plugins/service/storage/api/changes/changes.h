@@ -75,6 +75,7 @@ struct feed_part {
     /* Number of steps in which items of this partition were copied. Unlike reading changes, such a
      * step does not move `at`. */
     uint32_t steps;
+    uint64_t complete_ms; /* T13: no transaction after `at` is earlier than this; 0: unknown */
 };
 
 /* The partitions of a request that are read by one loop of this server, or by one other server. */
@@ -119,6 +120,7 @@ struct feed {
     uint32_t table_id, values, is_away; /* is_away: the request comes from another server */
     uint32_t lacks_room_away;           /* another server has reported FEED_NO_MEMORY */
     uint64_t max_bytes, share_bytes, query, until_ns;
+    uint64_t clock_ms; /* T13: the time of the archive; 0 for other clients */
     struct kvs_slice prefix;
     struct feed_part *parts; /* [part_count], sorted by number */
     uint32_t part_count;

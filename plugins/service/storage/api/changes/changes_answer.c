@@ -323,6 +323,20 @@ void feed_lasts(struct feed *f, uint32_t form)
 
 /* ---- answers --------------------------------------------------------------------------------- */
 
+/* T13: only if each partition was read to its end, on this server, as its leader. */
+static void tell_completeness(const struct feed *f)
+{
+    uint64_t before_ms = f->clock_ms == 0 || f->part_count == 0 ? 0 : UINT64_MAX;
+
+    for (uint32_t i = 0; i < f->part_count && before_ms != 0; i++) {
+        before_ms = timing_at_most(before_ms, f->parts[i].complete_ms);
+    }
+    if (before_ms != 0) {
+        kvs_response_header(f->req, "KVS-Complete-Before",
+                            render_number(&f->req->arena, before_ms));
+    }
+}
+
 static void give_page(struct feed *f, uint32_t fault)
 {
     struct kvs_request *req = f->req;
@@ -337,6 +351,7 @@ static void give_page(struct feed *f, uint32_t fault)
     }
     kvs_respond_buf(req, 200, f->is_away ? "application/octet-stream" : "application/json", &b);
     kvs_response_header(req, "KVS-Served-By", f->svc->host->node_id);
+    tell_completeness(f);
     feed_release(f);
     kvs_complete(f->svc->host, req);
 }

@@ -335,7 +335,8 @@ void items_changes(void *self, struct kvs_request *req)
     const struct table *t = route_table(s, req, CHANGES_MAP_VERSION);
     struct feed *f;
 
-    if (t == NULL) {
+    if (t == NULL ||
+        answer_not_operator(s, req, CHANGES_CLOCK, "`clock`, which dates transactions")) {
         return;
     }
     f = kvs_arena_xcalloc(&req->arena, sizeof *f);
@@ -348,6 +349,7 @@ void items_changes(void *self, struct kvs_request *req)
     f->partition_count = t->partition_count;
     f->values = req->args[CHANGES_VALUES].u != 0;
     f->max_bytes = req->args[CHANGES_MAX_BYTES].u;
+    f->clock_ms = kvs_arg_given(req, CHANGES_CLOCK) ? req->args[CHANGES_CLOCK].u : 0;
     f->until_ns = req->start_ns + req->args[CHANGES_WAIT].u * UINT64_C(1000000);
     f->prefix = kvs_arg(req, CHANGES_PREFIX);
     f->prefix = f->prefix.ptr == NULL ? kvs_slice("", 0) : f->prefix;

@@ -11,6 +11,7 @@
  *
  * A page grows beyond its size to hold a whole unit, but only as far as other servers accept it. */
 #include "api/changes/changes.h"
+#include "times.h"
 
 #define SILENT_NS   UINT64_C(3000000000)
 #define ROUND_BYTES (32 << 10) /* maximum number of bytes read in one round */
@@ -329,6 +330,10 @@ static int look_at(struct feed_share *sh, struct feed_part *d)
     } else if (rc == 0 && feed_is_copying(d) && !sh->feed->copied->is_all && !is_full(sh) &&
                d->at.offset == partition_hw(p)) {
         take_items(sh, d, p);
+    }
+    if (rc == 0 && sh->feed->clock_ms != 0 && d->at.offset == partition_hw(p) &&
+        partition_role(p) == PARTITION_LEADER && part_may_read(part, READ_COMMITTED)) {
+        d->complete_ms = partition_complete_before(p, sh->feed->clock_ms);
     }
     sh->is_silent |= (uint32_t)is_silent(sh->feed->svc, part);
     return 0;

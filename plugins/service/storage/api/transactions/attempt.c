@@ -100,8 +100,11 @@ static void answer_trouble(struct coordinator *c)
     const struct attempt *a = &c->attempt;
 
     if (a->trouble == TROUBLE_STALE) {
+        const char *bar = transaction_bar(c);
+
         coordinator_end(c);
-        answer_no_leader(s, req, "a partition of this transaction has no leader");
+        answer_no_leader(s, req,
+                         bar != NULL ? bar : "a partition of this transaction has no leader");
         return;
     }
     if (a->trouble == TROUBLE_ERROR) {
@@ -275,6 +278,9 @@ static void attempt_begin(struct coordinator *c)
     int reserves = c->attempt_count++ > 0 || c->keep_ms != 0;
 
     plan_make(c);
+    if (c->only_reads && transaction_bar(c) != NULL) { /* a home first looks for a retry */
+        trouble_note(c, TROUBLE_STALE);
+    }
     if (c->attempt.trouble != TROUBLE_NONE) {
         attempt_fail(c);
     } else if (reserves) {

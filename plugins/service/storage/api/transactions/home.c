@@ -372,6 +372,7 @@ void home_decide(struct coordinator *c)
         !partition_is_free(p, c->reservation, a->home_ops, a->home->count)) {
         trouble_note(c, TROUBLE_COLLISION);
     }
+    trouble_note(c, decision_trouble(c, p));
     if (a->trouble == TROUBLE_FAILURE) {
         home_fail(c, p);
         return;
@@ -412,6 +413,9 @@ void home_begin(struct coordinator *c)
     }
     if (!partition_is_free(p, c->reservation, a->home_ops, a->home->count)) {
         trouble_note(c, TROUBLE_COLLISION);
+    }
+    trouble_note(c, decision_trouble(c, p));
+    if (a->trouble != TROUBLE_NONE) {
         attempt_fail(c);
         return;
     }

@@ -172,6 +172,11 @@ static void step_prepare(struct step *st, const struct table *t, struct partitio
     enum verdict verdict;
     int rc;
 
+    if (prepare_is_barred(s, t, prep->home_id)) {
+        admit_end(s, &st->ticket);
+        reply_only(st, REPLY_STALE);
+        return;
+    }
     /* Until it is applied, the data is in the intent, too. */
     verdict =
         admit(s, &st->ticket, 2 * operations_size(p, st->ops, st->count), &st->route.req->task);

@@ -11,6 +11,7 @@
  *   operations.c   operations in messages, and their execution
  *   participant.c  takes a step
  *   delivery.c     has the intents of a decision applied
+ *   barred.c       keeps transactions away during backups, deletions and restores
  *   upkeep.c       finds notes that nobody looks after
  *
  * A coordinator stays on one loop: that of its home, or for a read that of its request. */
@@ -260,5 +261,12 @@ void home_begin(struct coordinator *c);
 void home_decide(struct coordinator *c);
 /* Closes the attempt, and releases the home's items after keep_ms. */
 void home_release(struct coordinator *c, uint32_t keep_ms);
+
+/* barred.c. T16, T17: why the transaction has to wait for another map; or NULL. */
+const char *transaction_bar(const struct coordinator *c);
+/* What keeps the home from deciding now. That includes a pause (T15). */
+enum trouble decision_trouble(const struct coordinator *c, const struct partition *home);
+/* T16: whether an intent in `t` would link a closed table with another one. */
+int prepare_is_barred(struct storage *s, const struct table *t, uint32_t home_id);
 
 #endif

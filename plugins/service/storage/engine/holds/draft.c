@@ -58,6 +58,7 @@ int draft_note(struct partition *p, const struct draft *d, struct kvs_slice key,
                              .content_type = p->types[TYPE_NOTE],
                              .value = value};
 
+    p->times.stamp++; /* T15 */
     return disk_is_full(p) ? KVS_ENOSPC : draft_add(p, d, &r);
 }
 
