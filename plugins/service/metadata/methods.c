@@ -72,6 +72,10 @@ static const struct kvs_param DROP_PARAMS[] = {
     TABLE("name of the table"),
     KVS_QUERY("id", UINT, .min = 1, .max = UINT32_MAX,
               .help = "only the table with this id, not a new one of the same name"),
+    KVS_QUERY("force", BOOL, .fallback = "false",
+              .help =
+                  "delete it even if its transactions with other tables do not finish within 10 "
+                  "seconds. Those tables may then keep only a part of such a transaction"),
     MAP_VERSION,
 };
 
@@ -291,7 +295,10 @@ const struct kvs_method METADATA_METHODS[] = {
                        "to the old name, the new name, and the name in `keep_as`."),
     KVS_METHOD("tables.drop", DELETE, "/v1/tables/{table}", OPERATOR, tables_drop,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(DROP_PARAMS), KVS_ANSWERS(DROPPED),
-               .summary = "Delete a table and all its items"),
+               .summary = "Delete a table and all its items",
+               .help =
+                   "This first waits for its unfinished transactions with other tables. After 10 "
+                   "seconds, the response is 409, and the table stays."),
     KVS_METHOD("restores.begin", POST, "/v1/tables/{table}/restores", OPERATOR, restores_begin,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_REPLACES_TABLES,
                KVS_PARAMS(BEGIN_PARAMS), KVS_ANSWERS(BEGIN_ANSWERS),

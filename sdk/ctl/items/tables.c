@@ -463,6 +463,22 @@ static enum outcome change_run(struct ctl *ctl)
 
 /* ---- delete ---------------------------------------------------------------------------------- */
 
+#define DELETE_MS 20000u /* the cluster may wait 10 s for transactions */
+
+static enum outcome delete_send(struct ctl *ctl, const char *name)
+{
+    const char *path = path_of(ctl, "/v1/tables/%s", name);
+    const struct kvs_ask ask = {.verb = "DELETE",
+                                .path = option_set(ctl, "force") ? textf(ctl, "%s?force=true", path)
+                                                                 : path,
+                                .timeout_ms = option_number(ctl, "timeout", DELETE_MS)};
+    struct kvs_result *result = ctl_run(ctl, &ask);
+    enum outcome how = ctl_document(ctl, result) != NULL ? DONE : ctl->outcome;
+
+    kvs_result_free(result);
+    return how;
+}
+
 static enum outcome delete_run(struct ctl *ctl)
 {
     const char *name = ctl->line.words[0];
@@ -481,8 +497,9 @@ static enum outcome delete_run(struct ctl *ctl)
         return how;
     }
     ctl->act = textf(ctl, "%s was deleted", name);
-    if (ctl_send(ctl, "DELETE", path_of(ctl, "/v1/tables/%s", name), NULL) == NULL) {
-        return ctl->outcome;
+    how = delete_send(ctl, name);
+    if (how != DONE) {
+        return how;
     }
     tell(ctl, "deleted %s", name);
     return DONE;
@@ -490,6 +507,8 @@ static enum outcome delete_run(struct ctl *ctl)
 
 static const struct option_row DELETE_OPTIONS[] = {
     {OPTION_CONFIRM},
+    {"force", NULL, "even if other tables then keep a part\nof an unfinished transaction",
+     OPTION_FLAG},
     {NULL, NULL, NULL, 0},
 };
 

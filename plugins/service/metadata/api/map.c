@@ -214,6 +214,17 @@ static json_t *members_json(const struct meta_state *s)
     return list;
 }
 
+static int bars_add(const struct meta_state *s, json_t *root)
+{
+    json_t *bars = bars_json(s);
+
+    if (bars != NULL && json_array_size(bars) == 0) {
+        json_decref(bars);
+        return 0;
+    }
+    return json_object_set_new(root, "bars", bars);
+}
+
 /* Everything except tables and partitions. Storage servers also get the secrets, including the
  * tokens if they changed after version `since`. */
 static json_t *head_json(const struct metadata *self, int with_secret, uint64_t since)
@@ -244,7 +255,8 @@ static json_t *head_json(const struct metadata *self, int with_secret, uint64_t 
     }
     /* A storage server would take a map without them for their end. */
     if (with_secret &&
-        ((s->split.table != 0 && json_object_set_new(root, "split", split_map(s)) != 0) ||
+        (bars_add(s, root) != 0 ||
+         (s->split.table != 0 && json_object_set_new(root, "split", split_map(s)) != 0) ||
          (s->renaming.version != 0 &&
           json_object_set_new(root, "renaming", renaming_json(s)) != 0))) {
         json_decref(root);

@@ -451,6 +451,8 @@ static int load_table(struct meta_state *s, const json_t *o, struct meta_table *
         load_optional(o, "unsynced_until", INT64_MAX, &t->unsynced_until) != 0 ||
         load_optional(o, "alter_count", INT64_MAX, &t->alter_count) != 0 ||
         load_optional(o, "altered_at", INT64_MAX, &t->altered_at) != 0 ||
+        load_optional(o, "closed", INT64_MAX, &t->closed) != 0 ||
+        load_optional(o, "closed_at", INT64_MAX, &t->closed_at) != 0 ||
         load_optional(o, "procedures", UINT32_MAX, &procedures) != 0 ||
         load_optional(o, "min_isr_wanted", META_REPLICA_MAX, &min_isr_wanted) != 0) {
         return KVS_ECORRUPT;

@@ -198,6 +198,9 @@ int split_step(struct meta_work *w);
 int split_load(struct meta_state *s, const json_t *root);
 /* Reads what its splits and renamings have left into a table that has its id and settings. */
 int lineage_load(const json_t *o, struct meta_table *t);
+/* bars.c */
+int table_close(struct meta_work *w, const json_t *cmd);
+int table_reopen(struct meta_work *w, const json_t *cmd);
 /* rename.c */
 int rename_begin(struct meta_work *w, const json_t *cmd);
 int rename_commit(struct meta_work *w, const json_t *cmd);

@@ -187,7 +187,7 @@ static json_t *table_json(const struct meta_table *t)
     }
     o = json_pack(
         "{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, "
-        "s:o*, s:o*, s:o*, s:o*, s:o*}",
+        "s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}",
         "id", (json_int_t)t->id, "name", t->name, "seed", hex64(t->seed), "created_at",
         (json_int_t)t->created_at, "changed", (json_int_t)t->changed, "next_index_id",
         (json_int_t)t->next_index_id, "spec", spec_json(&t->spec), "partitions", parts,
@@ -197,7 +197,8 @@ static json_t *table_json(const struct meta_table *t)
         unless_zero(t->first_id), "roots", unless_zero(t->roots), "split_at",
         unless_zero(t->split_at), "formers", formers_json(t), "procedures",
         unless_zero(t->procedures), "archived", unless_zero(t->was_archived), "factor_meant",
-        unless_zero(t->is_factor_meant), "restore",
+        unless_zero(t->is_factor_meant), "closed", unless_zero(t->closed), "closed_at",
+        unless_zero(t->closed_at), "restore",
         t->restore.stage == RESTORE_NONE ? NULL : restore_json(&t->restore));
     return index_checks_save(t, names_save(t, o));
 }
