@@ -60,6 +60,7 @@ struct copy {
     uint32_t has_failed;        /* no partition was completed since the last failure */
     uint32_t is_waiting;        /* that failure was only another backup of the partition */
     uint64_t piece;             /* number of the next file */
+    uint64_t transaction_ms;    /* T14: no transaction in it is later; 0: it has none */
     struct extent extent;
     /* The partition being copied. */
     char cursor[72]; /* of its next page; "": it has not begun */
@@ -141,6 +142,7 @@ struct ask {
     uint32_t is_open; /* used on the loop: the call can be canceled */
     struct kvs_buf reply;
     char next[72];         /* the header KVS-Next, or "" */
+    uint64_t complete_ms;  /* the header KVS-Complete-Before, or 0 */
     uint32_t has_diverged; /* the cursor was refused because the table has another history */
     uint32_t is_taken;     /* another backup of the partition is running */
 };

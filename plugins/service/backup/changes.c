@@ -9,7 +9,9 @@
  * After a split, each partition continues from the last cursor of its parent (S8). So the new
  * series begins with the changes that the former one lacks, even after an outage of the archive.
  * So it does after a renaming (N6), where the numbers of the series go on under the new name. */
+#define _GNU_SOURCE /* memmem */
 #include "backup.h"
+#include "kvs/levels.h"
 
 #define PAGE_BYTES      1048576u
 #define PAGE_BYTES_TEXT "1048576"
@@ -293,20 +295,41 @@ static json_t *cursor_of(struct kvs_slice page)
                : NULL;
 }
 
+static int may_have_transactions(const struct archiver *a)
+{
+    return archive_number(a->map, "feature_level") >= KVS_LEVEL_TRANSACTIONS;
+}
+
+/* T13: called when a partition has been read to its end. A transaction that is not in it yet may
+ * have an earlier time than the request. Without the header, nothing new is known. */
+static void note_read(const struct archiver *a, uint64_t *read_ms, uint64_t asked_ms)
+{
+    uint64_t complete_ms = a->ask.complete_ms;
+
+    if (!may_have_transactions(a) || complete_ms > asked_ms || *read_ms > asked_ms) {
+        *read_ms = asked_ms;
+    } else if (complete_ms > *read_ms) {
+        *read_ms = complete_ms - 1;
+    }
+}
+
 /* Adds pages of a partition to a->changes, until there are no more or the file is full. */
 static int read_partition(struct archiver *a, struct table *t, uint32_t partition, int *has_moved,
                           struct kvs_error *err)
 {
-    char number[12];
+    char number[12], clock[24];
 
     (void)snprintf(number, sizeof number, "%" PRIu32, partition);
     while (a->changes.len < FILE_BYTES) {
-        json_t *after = json_array_get(t->cursors, partition), *next;
-        const struct kvs_call_arg args[] = {{"partitions", kvs_slice_str(number)},
-                                            {"after", kvs_slice_str(json_string_value(after))},
-                                            {"max_bytes", kvs_slice_str(PAGE_BYTES_TEXT)},
-                                            {NULL, {NULL, 0}}};
         uint64_t asked_ms = kvs_now_ms(a->host);
+        int len = snprintf(clock, sizeof clock, "%" PRIu64, asked_ms);
+        json_t *after = json_array_get(t->cursors, partition), *next;
+        const struct kvs_call_arg args[] = {
+            {"partitions", kvs_slice_str(number)},
+            {"after", kvs_slice_str(json_string_value(after))},
+            {"max_bytes", kvs_slice_str(PAGE_BYTES_TEXT)},
+            {may_have_transactions(a) ? "clock" : NULL, kvs_slice(clock, (size_t)len)},
+            {NULL, {NULL, 0}}};
         int rc = ask_leader(a, t, partition, "items.changes", args, err);
         struct kvs_slice page = kvs_buf_slice(&a->ask.reply);
 
@@ -322,7 +345,7 @@ static int read_partition(struct archiver *a, struct table *t, uint32_t partitio
             return no_memory(err);
         }
         if (page.len < PAGE_BYTES) {
-            t->read_ms[partition] = asked_ms;
+            note_read(a, &t->read_ms[partition], asked_ms);
             break;
         }
     }
@@ -349,6 +372,14 @@ static int read_table(struct archiver *a, struct table *t, int *has_moved, struc
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
+/* Within keys and values, the quotes would be escaped. */
+static int has_transaction(const struct kvs_buf *pages)
+{
+    static const char MEMBER[] = ",\"transaction\":{";
+
+    return pages->len > 0 && memmem(pages->ptr, pages->len, MEMBER, strlen(MEMBER)) != NULL;
+}
+
 static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, struct kvs_error *err)
 {
     char path[STORE_NAME_SIZE];
@@ -356,6 +387,12 @@ static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, st
 
     if (a->changes.len >= PAGE_BYTES) {
         a->busy_until_ns = ns_after(a, 2 * a->conf->changes_every_ms);
+    }
+    if (!a->store->has_transactions && has_transaction(&a->changes)) {
+        rc = archive_admit_transactions(a->store, err);
+        if (rc != 0) {
+            return rc;
+        }
     }
     rc = verify_put(a, series_changes(&t->series, t->file_count, path),
                     json_pack("{s:I, s:I, s:I, s:O, s:O}", "until", (json_int_t)until_ms, "history",

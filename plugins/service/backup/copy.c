@@ -66,6 +66,9 @@ static int begin_partition(struct archiver *a, struct table *t, struct kvs_error
     c->is_waiting = rc != 0 && a->ask.is_taken;
     c->leader_epoch = archive_number(begun, "leader_epoch");
     c->offset = archive_number(begun, "offset");
+    if (archive_number(begun, "transaction_at") > c->transaction_ms) {
+        c->transaction_ms = archive_number(begun, "transaction_at");
+    }
     c->first_piece = c->piece;
     c->partition_bytes = 0;
     json_decref(begun);
@@ -143,9 +146,10 @@ static int write_manifest(struct archiver *a, struct table *t, struct kvs_error 
     const struct copy *c = &t->copy;
     char path[STORE_NAME_SIZE];
     int rc = verify_put(a, series_manifest(&t->series, &c->name, path),
-                        json_pack("{s:O, s:O, s:I, s:I}", "table", t->definition, "partitions",
+                        json_pack("{s:O, s:O, s:I, s:I, s:I}", "table", t->definition, "partitions",
                                   c->partitions, "bytes", (json_int_t)c->extent.bytes,
-                                  "bytes_before", (json_int_t)c->extent.changes_bytes),
+                                  "bytes_before", (json_int_t)c->extent.changes_bytes,
+                                  "transaction_at", (json_int_t)c->transaction_ms),
                         kvs_slice(NULL, 0), err);
 
     if (is_loss(rc)) {
@@ -171,8 +175,13 @@ static int finish(struct archiver *a, struct table *t, struct kvs_error *err)
         return rc;
     }
     if (t->own.finished_ms == 0 || t->newest.finished_ms <= c->name.begun_ms) {
+        /* T14: a transaction may be dated ahead. No moment before it can use this backup. */
         c->name.finished_ms = kvs_now_ms(a->host);
-        rc = write_manifest(a, t, err);
+        if (c->transaction_ms > c->name.finished_ms) {
+            c->name.finished_ms = c->transaction_ms;
+        }
+        rc = c->transaction_ms == 0 ? 0 : archive_admit_transactions(a->store, err);
+        rc = rc != 0 ? rc : write_manifest(a, t, err);
         if (rc != 0) {
             return rc;
         }

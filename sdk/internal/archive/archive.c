@@ -176,9 +176,37 @@ char *archive_setup(const char *cluster, char path[STORE_NAME_SIZE])
 
 /* ---- the mark -------------------------------------------------------------------------------- */
 
-static struct kvs_slice mark_of(int is_encrypted)
+static const char *format_of(uint32_t is_encrypted, uint32_t has_transactions)
 {
-    return kvs_slice_str(is_encrypted ? ARCHIVE_ENCRYPTED "\n" : ARCHIVE_FORMAT "\n");
+    if (has_transactions) {
+        return is_encrypted ? ARCHIVE_DATED_ENCRYPTED : ARCHIVE_DATED;
+    }
+    return is_encrypted ? ARCHIVE_ENCRYPTED : ARCHIVE_FORMAT;
+}
+
+static int mark_put(struct store *store, uint32_t is_encrypted, uint32_t has_transactions,
+                    enum store_mode mode, struct kvs_error *err)
+{
+    char text[sizeof ARCHIVE_FORMAT "\n"];
+
+    (void)snprintf(text, sizeof text, "%s\n", format_of(is_encrypted, has_transactions));
+    return store_put(store, ARCHIVE_MARK, kvs_slice_str(text), mode, err);
+}
+
+/* Returns 0 if the format is unknown. */
+static int mark_take(struct store *store, struct kvs_slice text)
+{
+    if (text.len == 0 || text.ptr[text.len - 1] != '\n') {
+        return 0;
+    }
+    for (uint32_t i = 0; i < 4; i++) {
+        if (kvs_slice_eq_str(kvs_slice(text.ptr, text.len - 1), format_of(i % 2, i / 2))) {
+            store->is_encrypted = i % 2;
+            store->has_transactions = i / 2;
+            return 1;
+        }
+    }
+    return 0;
 }
 
 static int key_check(const struct store *store, struct kvs_error *err)
@@ -195,13 +223,10 @@ int archive_check(struct store *store, struct kvs_error *err)
 
     kvs_buf_init(&text, store->host, &store_memory);
     rc = store_get(store, ARCHIVE_MARK, &text, err);
-    if (rc == 0) {
-        store->is_encrypted = (uint32_t)kvs_slice_eq(kvs_buf_slice(&text), mark_of(1));
-    }
-    if (rc == 0 && !store->is_encrypted && !kvs_slice_eq(kvs_buf_slice(&text), mark_of(0))) {
+    if (rc == 0 && !mark_take(store, kvs_buf_slice(&text))) {
         rc = kvs_err(err, KVS_EFORMAT,
                      "its file '" ARCHIVE_MARK "' does not say " ARCHIVE_FORMAT
-                     " or " ARCHIVE_ENCRYPTED ": a newer kvs may have written it");
+                     " to " ARCHIVE_DATED_ENCRYPTED ": a newer kvs may have written it");
     }
     kvs_buf_fini(&text);
     return rc;
@@ -213,7 +238,7 @@ int archive_claim(struct store *store, struct kvs_error *err)
 
     if (rc == KVS_ENOTFOUND) {
         store->is_encrypted = store->key_id != 0;
-        rc = store_put(store, ARCHIVE_MARK, mark_of((int)store->is_encrypted), STORE_CREATE, err);
+        rc = mark_put(store, store->is_encrypted, store->has_transactions, STORE_CREATE, err);
         rc = rc == KVS_EEXIST ? archive_check(store, err) : rc;
     }
     rc = rc != 0 ? rc : key_check(store, err);
@@ -222,8 +247,7 @@ int archive_claim(struct store *store, struct kvs_error *err)
     }
     /* Any refusal will do. A store that is full must be usable, so that files can be deleted. */
     if (store_is_s3(store->where) &&
-        store_put(store, ARCHIVE_MARK, mark_of((int)store->is_encrypted), STORE_CREATE, NULL) ==
-            0) {
+        mark_put(store, store->is_encrypted, store->has_transactions, STORE_CREATE, NULL) == 0) {
         return kvs_err(err, KVS_ENOTSUP,
                        "the storage ignores If-None-Match, so servers could overwrite each other's "
                        "files: upgrade it, or use a folder");
@@ -233,9 +257,23 @@ int archive_claim(struct store *store, struct kvs_error *err)
 
 int archive_encrypt(struct store *store, struct kvs_error *err)
 {
-    int rc = store_put(store, ARCHIVE_MARK, mark_of(1), STORE_REPLACE, err);
+    int rc = archive_claim(store, err); /* another server may have changed the mark */
 
+    rc = rc != 0 ? rc : mark_put(store, 1, store->has_transactions, STORE_REPLACE, err);
     store->is_encrypted |= rc == 0;
+    return rc;
+}
+
+int archive_admit_transactions(struct store *store, struct kvs_error *err)
+{
+    int rc;
+
+    if (store->has_transactions) {
+        return 0;
+    }
+    rc = archive_claim(store, err);
+    rc = rc != 0 ? rc : mark_put(store, store->is_encrypted, 1, STORE_REPLACE, err);
+    store->has_transactions |= rc == 0;
     return rc;
 }
 
@@ -284,7 +322,7 @@ static int pack(struct kvs_buf *out, const struct kvs_slice *texts, size_t count
 /* Returns the first line of a file, from malloc; or NULL. */
 static char *head_text(const struct store *store, const char *path, json_t *head)
 {
-    const char *format = store->is_encrypted ? ARCHIVE_ENCRYPTED : ARCHIVE_FORMAT;
+    const char *format = format_of(store->is_encrypted, store->has_transactions);
 
     return json_object_set_new(head, "format", json_string(format)) == 0 &&
                    json_object_set_new(head, "name", json_string(path)) == 0 &&

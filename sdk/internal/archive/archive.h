@@ -7,15 +7,18 @@
 
 #include "archive/store.h"
 
-#define ARCHIVE_FORMAT       "kvs-archive-1"
-#define ARCHIVE_ENCRYPTED    "kvs-archive-2" /* the format whose new files are encrypted */
-#define ARCHIVE_MARK         "kvs-archive"   /* the file that has the version of the format */
-#define ARCHIVE_CLUSTERS     "clusters"
-#define ARCHIVE_SETUP        "setup"
-#define ARCHIVE_TABLES       "tables"
-#define ARCHIVE_CLUSTER_SIZE 40u
-#define ARCHIVE_SERIES_SIZE  136u
-#define ARCHIVE_SKEW_MS      60000u /* if the time goes back by more, a clock was wrong */
+#define ARCHIVE_FORMAT    "kvs-archive-1"
+#define ARCHIVE_ENCRYPTED "kvs-archive-2" /* the format whose new files are encrypted */
+/* T14: the same two, once the archive has a transaction. Earlier tools would restore a part. */
+#define ARCHIVE_DATED           "kvs-archive-3"
+#define ARCHIVE_DATED_ENCRYPTED "kvs-archive-4"
+#define ARCHIVE_MARK            "kvs-archive" /* the file that has the version of the format */
+#define ARCHIVE_CLUSTERS        "clusters"
+#define ARCHIVE_SETUP           "setup"
+#define ARCHIVE_TABLES          "tables"
+#define ARCHIVE_CLUSTER_SIZE    40u
+#define ARCHIVE_SERIES_SIZE     136u
+#define ARCHIVE_SKEW_MS         60000u /* if the time goes back by more, a clock was wrong */
 
 /* A member that is a number; 0 if it is missing or negative. */
 static inline uint64_t archive_number(const json_t *o, const char *name)
@@ -98,6 +101,8 @@ int archive_check(struct store *store, struct kvs_error *err) KVS_MUST_CHECK;
 int archive_claim(struct store *store, struct kvs_error *err) KVS_MUST_CHECK;
 /* Makes an archive an encrypted one, permanently. Its earlier files stay as they are. */
 int archive_encrypt(struct store *store, struct kvs_error *err) KVS_MUST_CHECK;
+/* Must precede the first file with a transaction. It is permanent, too. */
+int archive_admit_transactions(struct store *store, struct kvs_error *err) KVS_MUST_CHECK;
 
 /* The id of the key for the next file; 0: it is not encrypted. */
 static inline uint64_t archive_key(const struct store *store)

@@ -40,7 +40,8 @@ struct store {
      * for new files, or 0. */
     const struct kvs_keys *keys;
     uint64_t key_id;
-    uint32_t is_encrypted; /* by the archive's mark, when it was last read */
+    uint32_t is_encrypted;     /* by the archive's mark, when it was last read */
+    uint32_t has_transactions; /* likewise */
 };
 
 extern const struct kvs_mem_tag store_memory;
