@@ -7,9 +7,13 @@
  * only append. */
 #include "commands.h"
 
-#define HEAD_SIZE    (3 * sizeof(uint64_t))
-#define ATTEMPTS_MAX 3u /* of SEARCH and FETCH */
-#define SLACK_SIZE   (64u << 10)
+#define HEAD_SIZE (3 * sizeof(uint64_t))
+/* Of SEARCH and FETCH. After them, each partition sends the contents of all documents up to the end
+ * of the page, which for a late page are very many. */
+#define ATTEMPTS_MAX      3u
+#define LATE_ATTEMPTS_MAX 100u
+#define LATE_OFFSET_MIN   100u
+#define SLACK_SIZE        (64u << 10)
 
 struct result {
     struct kvs_slice order; /* must be first */
@@ -317,7 +321,9 @@ int fetch_finish(struct step *s, const struct plan *plan)
     }
     next.action = ACTION_SEARCH;
     next.attempt++;
-    next.defers = next.attempt < ATTEMPTS_MAX && plan->fetch.total / 2 > plan->fetch.count;
+    next.defers =
+        next.attempt < (plan->page.offset < LATE_OFFSET_MIN ? ATTEMPTS_MAX : LATE_ATTEMPTS_MAX) &&
+        plan->fetch.total / 2 > plan->fetch.count;
     plan_append(s->call->next, &next);
     return 1;
 }

@@ -9,7 +9,8 @@
 
 #define FOLDED_MAX       4 /* characters that one folds to */
 #define DOTTED_CAPITAL_I 0x130
-#define STEMMED_SIZE_MAX 64u /* a longer word is its own stem */
+#define FINAL_SIGMA      0x3c2 /* its capital is that of the other sigma */
+#define STEMMED_SIZE_MAX 64u   /* a longer word is its own stem */
 
 /* clang-format off */
 #define WORD(text) {text, sizeof(text) - 1}
@@ -60,7 +61,7 @@ static utf8proc_ssize_t character_fold(utf8proc_int32_t character, utf8proc_int3
 /* In Unicode's full mapping, only one lower case has two characters: an i that keeps its dot. */
 static utf8proc_ssize_t character_lower(utf8proc_int32_t character, utf8proc_int32_t to[FOLDED_MAX])
 {
-    if (character == DOTTED_CAPITAL_I) {
+    if (character == DOTTED_CAPITAL_I || character == FINAL_SIGMA) {
         return character_fold(character, to);
     }
     to[0] = utf8proc_tolower(character);

@@ -118,6 +118,12 @@ def test_a_tag_finds_only_its_own_documents(r):
     assert keys(r, "-@t:{w'??*'}", "SORTBY", "t") == "ijk"
 
 
+def test_a_final_sigma_has_a_capital(r):
+    must(r, "FT.CREATE i SCHEMA t TAG")
+    r("HSET", "a", "t", "οδος")
+    assert keys(r, "@t:{ΟΔΟΣ}") == "a"
+
+
 def test_languages_and_stop_words(r):
     must(r, "FT.CREATE i LANGUAGE german STOPWORDS 1 Die SCHEMA t TEXT")
     r("HSET", "a", "t", "die Häuser the")
