@@ -158,29 +158,37 @@ export async function planRestore(
   });
 }
 
-/* In JSON, the longest values would exceed the size of a request. */
+async function write(name: string, query: Record<string, string>, operations: string[]) {
+  const path = `/v1/tables/${name}/batch?${new URLSearchParams(query)}`;
+
+  (await runBatch(path, `[${operations.join(',')}]`)).forEach(throwIfFailed);
+}
+
+/* In JSON, the longest values would exceed the size of a request. A put takes only a time to live,
+ * so a touch sets the deadline. */
 async function putLong({ name, request }: Plan, query: Record<string, string>, line: Uint8Array) {
   const item = parseExact(utf8.decode(line)) as Item;
-  const left = item.expires_at ? item.expires_at - Date.now() : undefined;
+  const { key, key_base64, partition_key, partition_key_base64, expires_at } = item;
+  const touch = { op: 'touch', key, key_base64, partition_key, partition_key_base64, expires_at };
   const indexes = request.table.indexes
     .filter((x) => !x.path)
     .flatMap((x) =>
       (item.indexes?.[x.name] ?? []).map((v) => `${encode(x.name)}=${encode(String(v))}`),
     );
 
-  if (left === undefined || left > 0) {
-    await callOnce(
-      'PUT',
-      itemPath(name, itemName(item), { ...query, ttl: left ? `${left}ms` : 'none' }),
-      {
-        body: new Blob([itemBytes(item) as BlobPart]),
-        long: true,
-        headers: {
-          ...(item.content_type && { 'Content-Type': item.content_type }),
-          ...(indexes.length > 0 && { 'KVS-Index': indexes.join(',') }),
-        },
-      },
-    );
+  if (expires_at && expires_at <= Date.now()) {
+    return;
+  }
+  await callOnce('PUT', itemPath(name, itemName(item), { ...query, ttl: 'none' }), {
+    body: new Blob([itemBytes(item) as BlobPart]),
+    long: true,
+    headers: {
+      ...(item.content_type && { 'Content-Type': item.content_type }),
+      ...(indexes.length > 0 && { 'KVS-Index': indexes.join(',') }),
+    },
+  });
+  if (expires_at) {
+    await write(name, query, [JSON.stringify(touch)]);
   }
 }
 
@@ -198,10 +206,8 @@ async function fill(plan: Plan, id: number, told: (share: number) => void): Prom
         .splice(0, BATCH_LINES)
         .map((l) => `{"op":"put",${utf8.decode(l).slice(1)}`);
 
-      (
-        await runBatch(`${path}/batch?${new URLSearchParams(query)}`, `[${puts.join(',')}]`)
-      ).forEach(throwIfFailed);
-    }
+            await write(plan.name, query, puts);
+}
     for (const line of lines.filter(({ length }) => length > BATCH_BYTES)) {
       await putLong(plan, query, line);
     }
@@ -226,6 +232,7 @@ export async function restore(plan: Plan, told: (share: number) => void): Promis
   try {
     if (state === 'filling') {
       await fill(plan, id, told);
+      told(1);
     }
   } catch (e) {
     /* If the cluster has ended the restore, its refusal to cancel says why. */

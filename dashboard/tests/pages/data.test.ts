@@ -340,7 +340,7 @@ describe.each([
     const item = await itemOf('copy', 'long');
 
     expect(item).toMatchObject({ content_type: 'image/png', indexes: { tag: ['a,b'] } });
-    expect(item.expires_at).toBeGreaterThan(0);
+    expect(item.expires_at).toBe((await itemOf(table, 'long')).expires_at);
     expect(Buffer.from(item.value_base64!, 'base64').equals(long)).toBe(true);
     expect(errors).toEqual([]);
   });

@@ -38,6 +38,19 @@ async function offerReplacement(name: string) {
   return seen;
 }
 
+test('Keep ends a replacement that has begun', async () => {
+  const { page } = await offerReplacement('kept');
+  const canceled = page.waitForResponse((r) => r.request().method() === 'DELETE');
+
+  await page.route(/\/kept\/batch/, async (route) => {
+    await button(page, 'Keep').click();
+    await route.continue();
+  });
+  await button(page, 'Replace the table').click();
+  await canceled;
+  expect([await namesLike('kept'), await keysOf('kept')]).toEqual([['kept'], ['a', 'b']]);
+});
+
 test('a table is replaced by its backup, and that is undone', async () => {
   const { page, errors } = await offerReplacement('orders');
 

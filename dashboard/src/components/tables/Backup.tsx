@@ -55,22 +55,29 @@ const Ask = ({ plan, onAct, onKeep }: AskProps) => (
 export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
   const [plan, setPlan] = useState<Plan | null>(null);
   const [said, setSaid] = useState('');
-  const isClosed = useRef(false);
+  const round = useRef(0); // rises when the user gives up what is under way
 
-  /* Shows the progress of some work, which ends when the form is closed. */
+  /* Shows the progress of some work, which ends when the user gives it up. */
   function shown<T>(
     words: string,
     work: (told: (share: number) => void) => Promise<T>,
   ): Promise<T> {
+    const own = round.current;
+
     return work((share) => {
-      if (isClosed.current) {
-        throw new Error('the form was closed');
+      if (round.current !== own) {
+        throw new Error('the restore was canceled');
       }
       setSaid(`${words}: ${Math.floor(share * 100)} %. Keep this page open.`);
     }).finally(() => setSaid(''));
   }
 
-  useEffect(() => () => void (isClosed.current = true), []);
+  function giveUp(): void {
+    round.current++;
+    setPlan(null);
+  }
+
+  useEffect(() => () => void round.current++, []);
 
   async function follow(chosen: Plan): Promise<void> {
     await shown('Restoring', (told) => restore(chosen, told));
@@ -97,7 +104,7 @@ export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
         said={said}
         onAct={run}
         onClose={onDone}
-        onInput={() => setPlan(null)}
+        onInput={giveUp}
       >
         <label>
           <span>Backup of a table</span>
@@ -108,7 +115,7 @@ export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
           <input name="name" placeholder="as in the backup" {...NAME_INPUT} />
         </label>
       </Form>
-      {plan && <Ask plan={plan} onAct={() => follow(plan)} onKeep={() => setPlan(null)} />}
+      {plan && <Ask plan={plan} onAct={() => follow(plan)} onKeep={giveUp} />}
     </>
   );
 }
