@@ -24,6 +24,7 @@
  *   wait.c        clients that wait until an item changes
  *   follow.c      clients that follow the changes of a table
  *   bank.c        clients of a procedure that moves amounts between items
+ *   transfers.c   clients of transactions;  serial.c  checks their history
  *   numbers.c     servers that repeat numbered calls of that procedure
  *   memory.c      a memory limit, and clients that fill it
  *   counts.c      clients that repeat batches of adds, also long after their response
@@ -57,30 +58,31 @@ struct world;
 /* Options of the command line. */
 struct conf {
     uint32_t metadata_count, storage_count;
-    uint64_t seconds;    /* duration of troubles and load */
-    uint64_t without;    /* a bit for each trouble in the list that is left out */
-    uint32_t operators;  /* use all actions of operator.c, not only the harmless ones */
-    uint32_t memory;     /* servers have a memory limit (memory.c) */
-    uint32_t changes;    /* clients also wait for changes */
-    uint32_t interval;   /* tables have durability: interval; only one storage node loses power */
-    uint32_t procedures; /* clients also run a procedure */
-    uint32_t lasting;    /* faults stay (lasting.c) */
-    uint32_t links;      /* with lasting: many links break */
-    uint32_t disks;      /* a disk loses what was synced (disks.c) */
-    uint32_t clocks;     /* a minority of the clocks jumps (clocks.c) */
-    uint32_t keys;       /* storage servers encrypt their files (keys.c) */
-    uint32_t splits;     /* tables are split (split.c) */
-    uint32_t queries;    /* clients use filters and patches (pass.c, counts.c) */
-    uint32_t restores;   /* tables are restored (restores.c) */
-    uint32_t renames;    /* two tables exchange their names (renames.c) */
-    uint32_t zones;      /* the servers are in three zones */
-    uint32_t repairs;    /* the replicas of a server that is down are soon rebuilt elsewhere */
-    uint32_t standbys;   /* with repairs: two of five metadata servers do not vote (seats.c) */
-    uint32_t late;       /* with disks: a probation waits too briefly (late.c) */
-    uint32_t numbered;   /* servers repeat numbered calls (numbers.c) */
-    uint32_t mixed;      /* each seed draws its own modes */
-    uint32_t single;     /* tables have one replica, and no disk is lost */
-    uint32_t verbose;    /* 1: print events; 2: also every call */
+    uint64_t seconds;      /* duration of troubles and load */
+    uint64_t without;      /* a bit for each trouble in the list that is left out */
+    uint32_t operators;    /* use all actions of operator.c, not only the harmless ones */
+    uint32_t memory;       /* servers have a memory limit (memory.c) */
+    uint32_t changes;      /* clients also wait for changes */
+    uint32_t interval;     /* tables have durability: interval; only one storage node loses power */
+    uint32_t procedures;   /* clients also run a procedure */
+    uint32_t lasting;      /* faults stay (lasting.c) */
+    uint32_t links;        /* with lasting: many links break */
+    uint32_t disks;        /* a disk loses what was synced (disks.c) */
+    uint32_t clocks;       /* a minority of the clocks jumps (clocks.c) */
+    uint32_t keys;         /* storage servers encrypt their files (keys.c) */
+    uint32_t splits;       /* tables are split (split.c) */
+    uint32_t queries;      /* clients use filters and patches (pass.c, counts.c) */
+    uint32_t restores;     /* tables are restored (restores.c) */
+    uint32_t renames;      /* two tables exchange their names (renames.c) */
+    uint32_t zones;        /* the servers are in three zones */
+    uint32_t repairs;      /* the replicas of a server that is down are soon rebuilt elsewhere */
+    uint32_t standbys;     /* with repairs: two of five metadata servers do not vote (seats.c) */
+    uint32_t late;         /* with disks: a probation waits too briefly (late.c) */
+    uint32_t numbered;     /* servers repeat numbered calls (numbers.c) */
+    uint32_t transactions; /* clients also send transactions (transfers.c) */
+    uint32_t mixed;        /* each seed draws its own modes */
+    uint32_t single;       /* tables have one replica, and no disk is lost */
+    uint32_t verbose;      /* 1: print events; 2: also every call */
     const char *storage_plugin, *metadata_plugin;
 };
 
@@ -150,10 +152,11 @@ struct world {
     struct splits *splits;   /* only with conf.splits, like the next two */
     struct counts *counts;
     struct shares *shares;
-    struct numbers *numbers; /* only with conf.numbered */
-    struct renames *renames; /* only with conf.renames */
-    struct late *late;       /* only with conf.late */
-    uint32_t has_forked;     /* see late.c */
+    struct numbers *numbers;     /* only with conf.numbered */
+    struct renames *renames;     /* only with conf.renames */
+    struct transfers *transfers; /* only with conf.transactions */
+    struct late *late;           /* only with conf.late */
+    uint32_t has_forked;         /* see late.c */
 };
 
 uint64_t world_random(struct world *w, uint64_t below);
@@ -478,6 +481,13 @@ void banks_begin(struct world *w);
 void banks_end(struct world *w);
 /* Without troubles: every client gets one more response. */
 void banks_judge(struct world *w);
+
+/* ---- transfers.c ----------------------------------------------------------------------------- */
+
+void transfers_begin(struct world *w);
+void transfers_end(struct world *w); /* the requests in progress are still repeated */
+/* Without troubles: every request gets its result, and the history is checked. */
+void transfers_judge(struct world *w);
 
 /* ---- numbers.c ------------------------------------------------------------------------------- */
 

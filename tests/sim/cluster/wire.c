@@ -3,6 +3,8 @@
  * The network; see cluster.h. Messages may overtake each other. The sender of a lost message learns
  * of it soon (the connection is closed) or at its timeout (the connection hangs). */
 #include "cluster.h"
+
+#define STEP_METHOD "transactions.step"
 #include "kvs/transport.h"
 
 /* ---- exchanges ------------------------------------------------------------------------------- */
@@ -67,6 +69,10 @@ static void carry(struct exchange *x, uint32_t from, uint32_t to, void (*arrive)
     struct world *w = x->world;
 
     w->wire.sent++;
+    if (from == to && strcmp(x->method, STEP_METHOD) == 0) {
+        world_after(w, world_random(w, MS / 10), arrive, x);
+        return;
+    }
     if (w->wire.cut[from][to] == 0 && world_random(w, 1000) >= w->wire.loss) {
         world_after(w, delay(w) + w->wire.slow_ms[from][to] * MS, arrive, x);
         return;
@@ -325,6 +331,26 @@ static void call_here(void *node, struct kvs_call *call)
     call_send(n, n->index, call);
 }
 
+/* The step of a transaction is lost only when it is forwarded, and its caller may cancel it. */
+static void call_step(void *node, struct kvs_call *call)
+{
+    const struct node *n = node;
+
+    call_here(node, call);
+    call->host_data = n->world->wire.calls;
+}
+
+static void (*mock_call_cancel)(void *ctx, struct kvs_call *call);
+
+static void call_cancel(void *ctx, struct kvs_call *call)
+{
+    if (call->peer == NULL && strcmp(call->method, STEP_METHOD) == 0) {
+        finish(call->host_data, KVS_ECANCELED);
+    } else {
+        mock_call_cancel(ctx, call);
+    }
+}
+
 void wire_attach(struct node *n)
 {
     static const struct kvs_transport_ops OPS = {
@@ -336,4 +362,7 @@ void wire_attach(struct node *n)
     kvs_mock_on_call(n->mock, "replica.snapshot", call_here, n);
     kvs_mock_on_call(n->mock, "replica.divide", call_here, n);
     kvs_mock_on_call(n->mock, "answers.find", call_here, n);
+    kvs_mock_on_call(n->mock, STEP_METHOD, call_step, n);
+    mock_call_cancel = n->host->call_cancel;
+    ((struct kvs_host *)(uintptr_t)n->host)->call_cancel = call_cancel;
 }

@@ -142,7 +142,7 @@ static void replay(struct coordinator *c, struct partition *p, int what,
     if (c->outcome.failed || c->decision.failed) {
         rc = KVS_ENOMEM;
     } else if (!r->is_committed) {
-        rc = partition_settle(p, &c->wb);
+        rc = partition_await_log(p, &c->wb);
     }
     if (rc != 0 || r->is_committed) {
         on_committed(&c->wb, rc);

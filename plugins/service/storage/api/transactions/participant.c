@@ -252,7 +252,7 @@ static void step_apply(struct step *st, struct partition *p)
     if (rc != 0) {
         step_refuse(st, rc, 0);
     } else {
-        reply_after(st, p, partition_settle);
+        reply_after(st, p, partition_await_log);
     }
 }
 
@@ -271,7 +271,7 @@ static void step_ask(struct step *st, struct partition *p)
         return;
     }
     reply_begin(st, REPLY_NO);
-    reply_after(st, p, partition_settle);
+    reply_after(st, p, partition_await_log);
 }
 
 static void step_run(struct route *r, const struct table *t, struct partition *p)

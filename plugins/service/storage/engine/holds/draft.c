@@ -149,7 +149,7 @@ int partition_await_commit(struct partition *p, struct write_batch *wb)
     return wait_or_answer(p, wb);
 }
 
-int partition_settle(struct partition *p, struct write_batch *wb)
+int partition_await_log(struct partition *p, struct write_batch *wb)
 {
     if (p->closing || !takes_writes(p)) {
         return p->closing ? KVS_ECANCELED : KVS_ENOTLEADER;

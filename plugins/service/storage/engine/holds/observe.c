@@ -64,7 +64,7 @@ int partition_await_reads(struct partition *p, struct write_batch *wb)
         const struct item *it = newest_version(p, wb->ops[i].key, wb->ops[i].partition_key);
 
         if (it != NULL && item_pending(p, it)) {
-            return partition_settle(p, wb);
+            return partition_await_log(p, wb);
         }
     }
     rc = confirm_batch(p, wb);

@@ -35,7 +35,7 @@ int draft_date(struct partition *p, const struct draft *d, const struct origin *
 void draft_undo(struct partition *p, const struct draft *d);
 int draft_end(struct partition *p, const struct draft *d, struct write_batch *wb);
 /* Calls wb->cb once all that this leader has seen is committed, and it is known to have led. */
-int partition_settle(struct partition *p, struct write_batch *wb);
+int partition_await_log(struct partition *p, struct write_batch *wb);
 
 /* ---- responses ------------------------------------------------------------------------------- */
 
@@ -93,7 +93,7 @@ int partition_prepare(struct partition *p, struct preparation *prep);
 int partition_await_commit(struct partition *p, struct write_batch *wb);
 /* T4: applies an intent, if it is still there. *ret_first is the version of its first record, or
  * has the epoch 0 if that is no longer known. Unless `remembers` is set, it is known only once.
- * partition_settle has to follow. */
+ * partition_await_log has to follow. */
 int partition_apply(struct partition *p, const struct origin *origin, const struct vote *vote,
                     uint32_t remembers, struct version *ret_first);
 /* T6: removes the intents of an attempt. Nobody waits for that. */
@@ -128,7 +128,7 @@ int decision_read(struct kvs_slice value, struct decision *ret_d);
 int partition_attempt_open(struct partition *p, uint64_t attempt);
 int partition_attempt_is_open(const struct partition *p, uint64_t attempt);
 /* T6: whether the attempt is open or has a decision. Otherwise that is true after
- * partition_settle. */
+ * partition_await_log. */
 int partition_knows_attempt(const struct partition *p, uint64_t attempt);
 int draft_decide(struct partition *p, const struct draft *d, uint64_t attempt,
                  struct kvs_slice home_key, struct kvs_slice decision);
