@@ -454,21 +454,32 @@ static void orders_await(struct world *w)
     }
 }
 
-static void notes_judge(const struct node *n)
+static int has_holds(const struct node *n)
 {
-    const struct storage *s = n->up ? n->instances[n->instance_count - 1].self : NULL;
+    const struct storage *s =
+        n->up && !n->is_metadata ? n->instances[n->instance_count - 1].self : NULL;
     const struct map *m = s == NULL ? NULL : s->loops[0].map;
+    int found = 0;
 
     for (uint32_t i = 0; m != NULL && i < m->table_count; i++) {
         for (uint32_t k = 0; k < m->tables[i]->partition_count; k++) {
             const struct part *part = m->tables[i]->parts[k];
 
-            if (part != NULL && partition_role(part->partition) == PARTITION_LEADER &&
-                partition_has_holds(part->partition)) {
-                world_fail(n->world, "%s/%u on %s still has notes or reservations",
-                           m->tables[i]->name, k, n->id);
-            }
+            found |= part != NULL && partition_role(part->partition) == PARTITION_LEADER &&
+                     partition_has_holds(part->partition);
         }
+    }
+    return found;
+}
+
+/* What a lost message has left of a read ends by itself, but only after many seconds. */
+static void holds_await(struct world *w, const struct node *n)
+{
+    for (uint32_t ms = 0; has_holds(n); ms += 100) {
+        if (ms > 20000) {
+            world_fail(w, "%s still has notes or reservations", n->id);
+        }
+        world_run(w, 100);
     }
 }
 
@@ -482,9 +493,8 @@ void transfers_judge(struct world *w)
     read_some(all, ACCOUNTS, 0);
     orders_await(w);
     serial_judge(w, all->happenings, all->happening_count, all->doubts);
-    world_run(w, 3000);
-    for (uint32_t i = w->conf->metadata_count; i < w->node_count; i++) {
-        notes_judge(&w->nodes[i]);
+    for (uint32_t i = 0; i < w->node_count; i++) {
+        holds_await(w, &w->nodes[i]);
     }
     (void)printf(" %3u commits", all->commit_count);
 }

@@ -53,17 +53,17 @@ static void parties_ask(struct coordinator *c, void (*send)(struct party *party)
 
 /* ---- endings --------------------------------------------------------------------------------- */
 
-void attempt_abort(struct coordinator *c, uint32_t keep_ms)
+void attempt_abort(struct coordinator *c)
 {
     struct attempt *a = &c->attempt;
 
-    home_release(c, keep_ms); /* T6: first, so that nothing can be decided */
+    home_release(c, 0); /* T6: first, so that nothing can be decided */
     for (struct party *party = a->parties; party < a->parties + a->party_count; party++) {
         if (party != a->home && party->may_hold) {
             party->to.naming = 0;
             party->may_hold = 0;
-            message_tell(c->route.svc, &(struct step_head){STEP_ABORT, party->to, a->id,
-                                                           c->reservation, keep_ms});
+            message_tell(c->route.svc,
+                         &(struct step_head){STEP_ABORT, party->to, a->id, c->reservation, 0});
         }
     }
 }
@@ -121,7 +121,8 @@ void attempt_fail(struct coordinator *c)
     int goes_on = a->trouble == TROUBLE_COLLISION && c->attempt_count < ATTEMPTS_MAX &&
                   !kvs_canceled(c->route.req);
 
-    attempt_abort(c, goes_on ? RESERVED_MS_MAX : 0);
+    /* T10: if it kept some items, it would reserve the others out of order, and could deadlock. */
+    attempt_abort(c);
     if (a->trouble == TROUBLE_COLLISION) {
         s->host->metric_add(s->host->ctx, s->metrics[METRIC_COLLISIONS], 1);
     }
@@ -278,7 +279,8 @@ static void attempt_begin(struct coordinator *c)
     if (c->attempt.trouble != TROUBLE_NONE) {
         attempt_fail(c);
     } else if (reserves) {
-        c->reservation = c->reservation != 0 ? c->reservation : ~c->attempt.id | 1;
+        /* The end of the former reservation may still be on its way. */
+        c->reservation = c->keep_ms != 0 ? c->reservation : ~c->attempt.id | 1;
         c->is_reserved = 1;
         reserve_send(c->attempt.parties);
     } else {

@@ -91,7 +91,7 @@ static void on_committed(struct write_batch *wb, int rc)
         if (write_problem(rc, 1, &detail).outcome == KVS_OUTCOME_UNKNOWN || c->is_replayed) {
             kvs_effect_possible(req);
         } else {
-            attempt_abort(c, 0);
+            attempt_abort(c);
         }
         coordinator_end(c);
         answer_write_failed(s, req, rc, !c->is_replayed);
@@ -162,14 +162,14 @@ static int recall(struct coordinator *c, const struct table *t, struct partition
     if (what < 0 || (what == RECALLED_BATCH && b->names_tables)) {
         home_refuse(c, KVS_EREUSED);
     } else if (what == RECALLED_TRACE) {
-        attempt_abort(c, 0);
+        attempt_abort(c);
         answer_traced(c);
     } else if (what == RECALLED_BATCH) {
-        attempt_abort(c, 0);
+        attempt_abort(c);
         coordinator_end(c);
         batch_begin_plain(b, t);
     } else {
-        attempt_abort(c, 0);
+        attempt_abort(c);
         replay(c, p, what, &r);
     }
     return 1;
@@ -222,7 +222,7 @@ static void home_fail(struct coordinator *c, struct partition *p)
         attempt_fail(c);
         return;
     }
-    attempt_abort(c, 0);
+    attempt_abort(c);
     kvs_buf_u8(&c->outcome, RESPONSE_FAILURE);
     failure_put(&c->outcome, f);
     rc = draft_begin(p, &(struct write_batch){.acks = acks_of(c)}, &d);

@@ -259,7 +259,7 @@ static void step_apply(struct step *st, struct partition *p)
 static void step_abort(struct step *st, struct partition *p)
 {
     partition_release(p, st->head.attempt, 0);
-    partition_release(p, st->head.reservation, st->head.keep_ms);
+    partition_release(p, st->head.reservation, 0);
     (void)partition_abort(p, st->head.attempt); /* otherwise the partition asks the home */
     reply_only(st, REPLY_DONE);
 }

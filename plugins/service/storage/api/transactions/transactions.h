@@ -245,9 +245,8 @@ void results_join(const struct coordinator *c, struct kvs_buf *b);
 void coordinator_run(struct coordinator *c);
 /* Has the other partitions of an open attempt prepare. home_decide follows. */
 void attempt_prepare(struct coordinator *c);
-/* Has the partitions drop what they may have of the attempt. They keep its reservation for
- * keep_ms. */
-void attempt_abort(struct coordinator *c, uint32_t keep_ms);
+/* Has the partitions drop what they may have of the attempt, including its reservation. */
+void attempt_abort(struct coordinator *c);
 /* Ends an attempt that has a trouble: begins another one, or responds. */
 void attempt_fail(struct coordinator *c);
 /* Frees what it has, so that the caller can complete the request, or start it again. */
