@@ -197,8 +197,20 @@ def batch(kind):
     return json.dumps(operations).encode()
 
 
+@functools.cache
+def transaction(kind, table):
+    """Its first item is in another table, so the others need intents."""
+    count = {"patches": 3, "large gets": 1}.get(kind, 999)  # what one step may write
+    operations = [dict(op, table=table) for op in json.loads(batch(kind))[:count]]
+    first = "get" if "gets" in kind else "delete"
+    return json.dumps(
+        [dict(op=first, table="orders", key="none"), *operations]
+    ).encode()
+
+
 ORDERS, LARGE, NEW = "/v1/tables/orders", "/v1/tables/large", "/v1/tables/new"
 REDIS, RAW = "/v1/tables/redis-0", "application/octet-stream"
+COMMIT = "/v1/transactions"
 MOST = "max_bytes=67108864"
 EXAMINES = "max_examined=100000"
 MERGE = "application/merge-patch+json"
@@ -240,6 +252,25 @@ METHODS = {
         lambda i, _: http("POST", NEW + "/batch", batch("values")),
         lambda i, _: http("POST", NEW + "/batch", batch("deletes")),
         lambda i, _: http("POST", LARGE + "/batch", batch("patches")),
+        lambda i, _: http("POST", NEW + "/batch?atomic=true", batch("deletes")),
+    ],
+    "transactions.commit": [
+        lambda i, _: http(
+            "POST", COMMIT, transaction("values", "new").replace(b'"v0', b'"%d' % i)
+        ),
+        lambda i, _: http("POST", COMMIT, transaction("deletes", "new")),
+        lambda i, _: http("POST", COMMIT, transaction("patches", "large")),
+        lambda i, _: http(
+            "POST",
+            f"{COMMIT}?{MOST}",
+            transaction("large gets", "large").replace(b'"get"', b'"delete"', 1),
+        ),
+    ],
+    "transactions.read": [
+        lambda i, _: http("POST", COMMIT + "/read", transaction("gets", "orders")),
+        lambda i, _: http(
+            "POST", f"{COMMIT}/read?{MOST}", transaction("large gets", "large")
+        ),
     ],
     "items.read": [
         lambda i, _: http("POST", f"{ORDERS}/batch/read?{MOST}", batch("gets")),
