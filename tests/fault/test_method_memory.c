@@ -401,20 +401,29 @@ static int teardown(void **state)
 
 /* ---- attempts -------------------------------------------------------------------------------- */
 
-/* A restore leaves its job also if it fails, and its table appears later if a step is repeated. */
+static void times_forget(struct text *t, const char *member)
+{
+    char *at = t->bytes;
+
+    while ((at = memmem(at, (size_t)(t->bytes + t->len - at), member, strlen(member))) != NULL) {
+        at += strlen(member);
+        memset(at, '0', strspn(at, "0123456789"));
+    }
+}
+
+/* A restore leaves its job also if it fails. If a step is repeated, a restored table appears later,
+ * and a deleted one ends its jobs later. */
 static void restore_forget(struct text *t)
 {
-    static const char JOB[] = "\"kind\":\"restore\"", TIME[] = "\"created_at\":";
-    char *job = memmem(t->bytes, t->len, JOB, strlen(JOB)), *at = t->bytes;
+    static const char JOB[] = "\"kind\":\"restore\"";
+    char *job = memmem(t->bytes, t->len, JOB, strlen(JOB));
 
     if (job != NULL) { /* it is the last one */
         t->len = (size_t)((char *)memrchr(t->bytes, '}', (size_t)(job - t->bytes)) + 1 - t->bytes);
         add(t, "]}\n");
     }
-    while ((at = memmem(at, (size_t)(t->bytes + t->len - at), TIME, strlen(TIME))) != NULL) {
-        at += strlen(TIME);
-        memset(at, '0', strspn(at, "0123456789"));
-    }
+    times_forget(t, "\"created_at\":");
+    times_forget(t, "\"finished_at\":");
 }
 
 /* A failure may delay the heartbeat that ends the check of a new index. */

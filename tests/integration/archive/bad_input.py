@@ -97,7 +97,7 @@ with contextlib.ExitStack() as all_backups:
 for change in (None, flip):
     with damaged(archive.files("clusters/*")[0], change):
         new.restores(archive, "orders", None, model.items)
-with damaged("kvs-archive", lambda _: b"kvs-archive-3\n"):
+with damaged("kvs-archive", lambda _: b"kvs-archive-5\n"):
     refused("a newer kvs may have written it")
 
 # ---- S3

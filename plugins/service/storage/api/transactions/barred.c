@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Keeps transactions away from partitions that a backup has paused (T15), from tables that are being
- * deleted (T16), and from tables that a restore has replaced in part (T17); see transactions.h. */
+ * Keeps transactions away from partitions that a backup has paused (T15), from tables that are
+ * being deleted (T16), and from tables that a restore has replaced in part (T17); see
+ * transactions.h. */
 #include "api/transactions/transactions.h"
 #include "times.h"
 

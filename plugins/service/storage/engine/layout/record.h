@@ -12,7 +12,7 @@
  *   DELETE  varint, key; [varint, partition key]
  *   TOUCH   varint, key; [varint, partition key]; u64 expiry (0: never)
  *   NOOP    varint 0 (R11: the first record of a new leader). T12: one with an origin only keeps
- *           the time of a transaction, in a snapshot or in place of a record that a split leaves out
+ *           the time of a transaction, in a snapshot, or for a record that a split leaves out
  *   ANSWER  varint, idempotency key; u64 hash of the request; u64 time; the results
  *           (answers/results.h)
  *   REPLY   u64 sender; varint floor; varint number; the response of a procedure. From feature

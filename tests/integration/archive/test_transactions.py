@@ -1,0 +1,182 @@
+# SPDX-License-Identifier: MIT
+"""Backups, archives and restores leave transactions whole (T12 to T15, and T17)."""
+import json
+import shutil
+import threading
+import time
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness import WAIT_S, until
+
+BACKUP = "plugins.service.backup."
+COMMIT = "/v1/transactions"
+
+
+@pytest.fixture
+def archive(tmp_path):
+    return tmp_path / "archive"
+
+
+@pytest.fixture
+def server(cluster, archive):
+    c = cluster(1, f"{BACKUP}to={archive}", BACKUP + "changes_every=20ms").__enter__()
+    c.create("a", partitions=4)
+    c.create("b")
+    return c.any()
+
+
+def puts(value):
+    return [{"table": t, "op": "put", "key": "k", "json": value} for t in "ab"]
+
+
+def value_in(server, table):
+    return server.must("GET", f"/v1/tables/{table}/items/k")
+
+
+def ctl(server, *words):
+    status, text = server.ctl(*map(str, words))
+    assert status == 0, text
+    return text
+
+
+def commit(server, value):
+    """Returns the change that the transaction has made in the table b."""
+    cursor = server.must("GET", "/v1/tables/b/changes")["next"]
+    server.must("POST", COMMIT, puts(value))
+    (change,) = server.must("GET", "/v1/tables/b/changes?after=" + cursor)["changes"]
+    return change
+
+
+def archived(server, moment):
+    def has_it():
+        archives = server.must("GET", "/v1/cluster/archives")["archives"]
+        tables = [t for a in archives for t in a["tables"] if t["name"] in ("a", "b")]
+        return sum(t.get("until", 0) > moment for t in tables) == 2
+
+    until("the archive has both tables", has_it)
+
+
+def copy_begun(server, table, query=""):
+    path = f"/v1/tables/{table}/backup?partition=0"
+    begun = server.must("POST", path + query, also=[409])
+    if "cursor" in begun:
+        server.must("DELETE", f"{path}&cursor={begun['cursor']}")
+    return begun
+
+
+def test_a_snapshot_and_a_split_keep_the_time_of_the_last_transaction(server):
+    assert "transaction_at" not in copy_begun(server, "b")
+    change = commit(server, 1)
+    assert change["transaction"]["changes"] == 1
+    assert len(bytes.fromhex(change["transaction"]["id"])) == 8
+    server.snapshot()
+    server.stop()
+    server.start()
+    assert copy_begun(server, "b")["transaction_at"] == change["written_at"]
+    ctl(server, "tables", "change", "b", "--partitions", 2, "--confirm", "b")
+    assert copy_begun(server, "b", "&of=2")["transaction_at"] == change["written_at"]
+
+
+def test_no_transaction_is_earlier_than_the_archive_was_promised(server):
+    commit(server, 1)
+    clock = time.time_ns() // 1000000 + 3600000
+    url = f"{server.url}/v1/tables/b/changes?clock={clock}"
+    with urllib.request.urlopen(url, timeout=WAIT_S) as page:
+        promised = int(page.headers["KVS-Complete-Before"])
+    assert promised <= commit(server, 2)["written_at"] < clock
+
+
+def test_a_restore_takes_the_transactions_that_all_its_tables_have(
+    server, archive, tmp_path
+):
+    archived(server, 0)
+    assert (archive / "kvs-archive").read_text() == "kvs-archive-1\n"
+    archived(server, commit(server, 1)["written_at"])
+    assert (archive / "kvs-archive").read_text() == "kvs-archive-3\n"
+    server.must("PUT", "/v1/tables/b/items/plain", 0)  # so its last file is later, too
+    archived(server, time.time_ns() // 1000000)
+    server.stop()
+    (series,) = archive.glob("tables/b.*")
+    cut = tmp_path / "cut"
+    shutil.copytree(series, cut / "tables" / series.name)
+    server.start()
+    second = commit(server, 2)["written_at"]
+    archived(server, second)
+
+    for value, moment in (1, second - 1), (2, second):
+        ctl(server, "restore", archive, f"a=a{value}", f"b=b{value}", "--at", moment)
+        assert [value_in(server, f"{t}{value}") for t in "ab"] == [value, value]
+
+    # In this archive, b ends before the second transaction.
+    others = shutil.ignore_patterns(series.name, "clusters", ".incoming")
+    shutil.copytree(archive, cut, ignore=others, dirs_exist_ok=True)
+    said = ctl(server, "restore", cut, "a=a3", "b=b3")
+    assert "a is restored without its last 1 change" in said
+    assert [value_in(server, t) for t in ("a3", "b3")] == [1, 1]
+
+
+def test_a_copy_is_refused_if_a_transaction_has_followed_its_pause(server):
+    def pause():
+        return "&pause=" + server.must("POST", path)["pause"]
+
+    path = "/v1/tables/b/backup/pause?partition=0"
+    first = pause()
+    server.must("PUT", "/v1/tables/b/items/k", 0)
+    assert "cursor" in copy_begun(server, "b", first)
+    second = pause()
+    assert server.ask("POST", COMMIT, puts(1))[0] == 200  # once the pause has ended
+    assert copy_begun(server, "b", second)["code"] == "conflict"
+
+
+def test_the_backup_of_a_table_has_whole_transactions(server):
+    def write(keys):
+        ops = [{"table": "a", "op": "add", "key": k, "by": 1} for k in keys]
+        while not is_over.is_set():
+            server.must("POST", COMMIT, ops)
+
+    def saved():
+        request = urllib.request.Request(server.url + "/v1/tables/a/backup", b"")
+        with urllib.request.urlopen(request, timeout=WAIT_S) as lines:
+            _, *items, end = map(json.loads, lines)
+        assert end["end"]
+        return {(item["key"][0], item["value"]) for item in items}
+
+    def has_more():
+        found = saved()
+        assert len(found) == len(dict(found)), "the keys of one writer differ"
+        states.add(frozenset(found))
+        return len(states) >= 10
+
+    is_over, states = threading.Event(), set()
+    with ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write, [f"{w}{i}" for i in range(8)]) for w in "xyz"]
+        try:
+            until("ten different backups", has_more)
+        finally:
+            is_over.set()
+    for writer in writers:
+        writer.result()
+
+
+def test_no_transaction_mixes_a_replaced_table_with_one_that_is_still_to_be(server):
+    def copy_of(table):
+        definition = server.must("GET", "/v1/tables/" + table)
+        body = {"table": definition, "existing": "replace", "source": "monday"}
+        path = f"/v1/tables/{table}/restores"
+        return f"{path}/{server.must('POST', path, body)['id']}"
+
+    def status_of(path, operations):
+        return server.ask("POST", path, operations)[0]
+
+    gets = [{"table": t, "op": "get", "key": "k"} for t in "ab"]
+    a, b = copy_of("a"), copy_of("b")
+    commit(server, 1)
+    server.must("POST", a, {"keep_as": "former_a", "more": True})
+    server.must("POST", COMMIT, puts(2)[1:])
+    with ThreadPoolExecutor() as pool:
+        mixed = pool.map(status_of, (COMMIT, COMMIT + "/read"), (puts(3), gets))
+    assert list(mixed) == [503, 503]
+    server.must("POST", b, {"keep_as": "former_b"})
+    assert [r["status"] for r in server.must("POST", COMMIT, gets)] == [404, 404]
