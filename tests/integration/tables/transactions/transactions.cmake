@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: MIT
+if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
+  kvs_pytest(forms test_forms.py LABELS short threads)
+  kvs_pytest(holds test_holds.py ALONE)
+endif()
