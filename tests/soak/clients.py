@@ -20,6 +20,8 @@ PAUSE_S = 0.05  # between the operations of a client
 OPERATIONS_MIN = 5  # of each client in each step
 REGISTER_OPERATIONS = 150  # of one client; then it goes on to new keys
 CUSTOMERS = 8
+ACCOUNTS = [(t, f"account-{n}") for t in ("orders", "registers") for n in range(4)]
+TRANSACTIONS_LEVEL = 11
 JSON_PATCH = "application/json-patch+json"
 ENQUEUE = (
     "if redis.call('sadd', KEYS[1], ARGV[1]) == 1 then "
@@ -139,6 +141,31 @@ def shop(w: World, rng: Random) -> Iterator[None]:
 
 
 @client
+def banker(w: World, rng: Random) -> Iterator[None]:
+    """Moves money between accounts in two tables, and reads them all at one moment."""
+    orders = w.tables["orders"].items
+    assert orders is not None
+    has_transactions = w.get("cluster")["feature_level"] >= TRANSACTIONS_LEVEL
+    while not has_transactions:
+        yield
+    while True:
+        amount, pair = rng.randrange(1, 100), rng.sample(ACCOUNTS, 2)
+        moves = list(zip(pair, (-amount, amount)))
+        adds = [{"op": "add", "table": t, "key": k, "by": by} for (t, k), by in moves]
+        w.transact(adds)
+        for (table, key), by in moves:
+            w.balances[table, key] = w.balances.get((table, key), 0) + by
+            if table == "orders":
+                orders[key] = str(w.balances[table, key])
+        gets = [{"op": "get", "table": table, "key": key} for table, key in w.balances]
+        results = w.http("POST /v1/transactions/read", gets).json()
+        found = dict(zip(w.balances, (int(r["item"]["value"]) for r in results)))
+        check(found == w.balances, f"the accounts have {found}, not {w.balances}")
+        time.sleep(PAUSE_S)
+        yield
+
+
+@client
 def storekeeper(w: World, rng: Random) -> Iterator[None]:
     """Takes from a stock with a conditional patch, and refills it when it is empty."""
     orders = w.tables["orders"].items
@@ -174,6 +201,8 @@ def read_changes(w: World, wait: str) -> bool:
         check(change["kind"] in ("copy", "copied", "put"), f"nobody did this: {change}")
         if change["kind"] != "copied":
             w.mirror[change["key"]] = change["value"]
+        if "transaction" in change:
+            w.transacted_ms = max(w.transacted_ms, change["written_at"])
     w.cursor = page["next"]
     return bool(page["changes"])
 

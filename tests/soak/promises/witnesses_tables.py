@@ -165,6 +165,36 @@ def lost_response(w: World, at: Place) -> Redeem:
     return redeem
 
 
+@witness("a transaction and its retry", has_bystander=True, is_new=True)
+def transaction(w: World, at: Place) -> Redeem:
+    tables = at.tables.table, at.tables.quota
+    items = [{"table": t, "key": f"{at.tag}-tx{n}"} for t in tables for n in range(6)]
+
+    def send() -> Answer:
+        adds = [item | {"op": "add", "by": 7} for item in items]
+        headers = {"Idempotency-Key": f"{at.tag}-tx"}
+        return w.http("POST /v1/transactions", adds, headers, also=[410])
+
+    def values() -> set[object]:
+        gets = [item | {"op": "get"} for item in items]
+        results = w.http("POST /v1/transactions/read", gets).json()
+        return {result.get("item", {}).get("value") for result in results}
+
+    first = send()
+
+    def redeem() -> None:
+        check(values() == {"7"}, f"its items have the values {values()}")
+        second = send()
+        if values() == {"14"}:
+            raise Lost("it has run again", DELETED)
+        check(values() == {"7"}, f"after the retry, its items have {values()}")
+        if second.status == 410:
+            raise Ended("410")
+        check(second.body == first.body, f"the retry gets {second.body!r}")
+
+    return redeem
+
+
 @witness("a list or a query halfway", has_bystander=True)
 def halfway(w: World, at: Place) -> Redeem:
     expected, table = [*put_some(w, at, "row", 60)], f"/v1/tables/{at.tables.table}"
