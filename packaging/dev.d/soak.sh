@@ -18,4 +18,3 @@ run_on_clusters() { # PROGRAM [OPTIONS]
 }
 
 verb_soak() { run_on_clusters tests/soak/soak.py "$@"; }
-verb_promises() { run_on_clusters tests/soak/promises/matrix.py "$@"; }
