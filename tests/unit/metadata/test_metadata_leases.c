@@ -61,6 +61,21 @@ static void test_metadata__r14_leader_removed__stays_in_sync_until_it_knows(void
     assert_null(state_node(&w->s, "a", NULL));
 }
 
+static void test_metadata__r12_heir_is_sidelined__move_still_ends(void **state)
+{
+    struct metadata_world *w = *state;
+
+    w->rules = KVS_LEVEL_HEIRS;
+    metadata_nodes(w, 4);
+    metadata_table(w, 3, 2, NULL);
+    assert_int_equal(reassign(w, "\"a\",\"c\",\"d\""), 0);
+    assert_int_equal(metadata_alter(w, 0, "a,b,c,d"), 0);
+    assert_int_equal(metadata_run(w, "{\"op\":\"node.sideline\",\"id\":\"a\",\"slow\":1}"), 0);
+    assert_shape(w, 0, "c|a,b,c,d|a,b,c,d||");
+    assert_int_equal(finish(w), 0);
+    assert_shape(w, 0, "c|a,c,d|a,c,d||");
+}
+
 /* A new replica that is in sync may have led, so a cancellation lets it leave like any other. */
 static void test_metadata__r14_cancel__new_replica_in_sync_leaves_by_a_move(void **state)
 {
@@ -169,6 +184,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(test_metadata__r14_leader_removed__stays_in_sync_until_it_knows),
+        CASE(test_metadata__r12_heir_is_sidelined__move_still_ends),
         CASE(test_metadata__r14_cancel__new_replica_in_sync_leaves_by_a_move),
         CASE(test_metadata__r14_cancel__new_replica_not_in_sync_leaves_at_once),
         CASE(test_metadata__remove_receiver_dies__another_server_receives),

@@ -201,12 +201,32 @@ static void elect_unclean(struct meta_work *w, const struct meta_table *t, struc
     }
 }
 
+/* The members of the ISR that stay after the move. */
+static struct slots heirs_of(const struct meta_partition *p)
+{
+    struct slots isr = state_slots_in(p, IN_ISR), heirs = {0};
+
+    for (uint8_t i = 0; i < isr.count; i++) {
+        if (state_slot_in(p->target, p->target_count, isr.at[i])) {
+            heirs.at[heirs.count++] = isr.at[i];
+        }
+    }
+    return heirs;
+}
+
 /* R7: elects a live member of the ISR, otherwise one of the ELR. If there is neither, the partition
  * has no leader, unless the table allows an unclean election. */
 static void elect(struct meta_work *w, const struct meta_table *t, struct meta_partition *p)
 {
-    int32_t slot = choose_in(w, t, p, IN_ISR);
+    int32_t slot = -1;
 
+    /* R12: the move would not end under a leader that is leaving. */
+    if (p->handed && w->level >= KVS_LEVEL_HEIRS) {
+        slot = choose(w, t, p, heirs_of(p), NODE_ACTIVE);
+    }
+    if (slot < 0) {
+        slot = choose_in(w, t, p, IN_ISR);
+    }
     if (slot >= 0) {
         partition_leader_set(w, p, slot);
         return;
@@ -277,14 +297,7 @@ static int move_settle(struct meta_work *w, const struct meta_table *t, struct m
         return 0;
     }
     if (p->leader >= 0 && !state_slot_in(p->target, p->target_count, (uint32_t)p->leader)) {
-        struct slots isr = state_slots_in(p, IN_ISR), heirs = {0};
-
-        for (uint8_t i = 0; i < isr.count; i++) {
-            if (state_slot_in(p->target, p->target_count, isr.at[i])) {
-                heirs.at[heirs.count++] = isr.at[i];
-            }
-        }
-        heir = choose_live(w, t, p, heirs);
+        heir = choose_live(w, t, p, heirs_of(p));
         if (heir >= 0) {
             partition_leader_set(w, p, heir);
             p->handed = 1;
