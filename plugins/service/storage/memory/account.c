@@ -344,6 +344,7 @@ static enum verdict judge(struct account *a, enum purpose why, uint64_t size)
     case FOR_RESTORE:
         return b.least + size <= b.marks.refuse / 100 * RESTORE_FULL_PERCENT ? GRANTED : REFUSED;
     case FOR_INDEX:
+    case FOR_CHILD:
         return judge_level(&b, b.used, b.marks.build);
     case FOR_FILLING:
         return b.used > b.marks.refuse && b.evictable > 0 ? WAIT : GRANTED;

@@ -79,6 +79,7 @@ enum purpose {
     FOR_REMOVAL,      /* by a call that claims `size` bytes until its commit */
     FOR_RESTORE,      /* `size` more bytes of a copy, which has to leave room for other tables */
     FOR_INDEX,        /* the next step of a build */
+    FOR_CHILD,        /* the next page of a split */
     /* For replicas that are behind. REFUSED never means that data may be dropped. */
     FOR_FILLING,    /* the next page or batches; it is never refused */
     FOR_PAGES,      /* a further page of `size` bytes at the same time */
