@@ -5,7 +5,7 @@
 #include "holds/holders.h"
 
 /* More than the header of a record, with an origin. */
-#define RECORD_SIZE_SPARE (2u * RECORD_SIZE_EXTRA)
+#define RECORD_SIZE_SPARE ((size_t)2 * RECORD_SIZE_EXTRA)
 
 int draft_open(struct partition *p, uint64_t bytes, struct draft *ret_d)
 {
