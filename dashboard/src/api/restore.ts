@@ -206,8 +206,8 @@ async function fill(plan: Plan, id: number, told: (share: number) => void): Prom
         .splice(0, BATCH_LINES)
         .map((l) => `{"op":"put",${utf8.decode(l).slice(1)}`);
 
-            await write(plan.name, query, puts);
-}
+      await write(plan.name, query, puts);
+    }
     for (const line of lines.filter(({ length }) => length > BATCH_BYTES)) {
       await putLong(plan, query, line);
     }

@@ -158,7 +158,7 @@ class Stage:
     def tidy_redis(self, row):
         own = [largest.commands_of("DEL @own", i)[0] for i in range(CLIENTS)]
         new = [("DEL", f"{{0}}new:{i}") for i in range(largest.COUNT) if "NEW" in row]
-        self.redis.pipeline([*own, *new, ("DEL", b"n" * 3 * MIB)])
+        self.redis.pipeline([*own, *new, ("DEL", b"n" * 3 * MIB, b"x" * 3 * MIB)])
         if "write" in (self.redis("COMMAND", "INFO", row.split()[0].strip(";"))[0][2]):
             self.make_keys(*(k for k in largest.KEYS if f"@{k} " in row + " "))
         until("the memory is free again", self.is_tidy)
