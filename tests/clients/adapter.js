@@ -23,8 +23,6 @@ const OPERANDS = {
 };
 
 let kvs;
-const warnings = [];
-console.warn = (message) => warnings.push(message);
 
 /** Splits a call into its name, its operands and its options. */
 function parse([name, ...operands]) {
@@ -54,6 +52,7 @@ function shown(result) {
       version,
       reason,
       key,
+      operation: result.operation,
       keyed: !!key,
       detail: result.message,
     };
@@ -80,7 +79,6 @@ class Calls {
       maxAnswer: max_answer,
     });
     this.table = this.client.table('t');
-    warnings.length = 0;
   }
 
   tableFor(options) {
@@ -155,10 +153,6 @@ class Calls {
     return kvs.where(template, value);
   }
 
-  warnings([words]) {
-    return warnings.filter((message) => message.includes(words)).length;
-  }
-
   async slow_list([pauseMs]) {
     const keys = [];
     for await (const item of this.table.list()) {
@@ -199,6 +193,61 @@ class Calls {
 
   atomic(operations, options) {
     return this.batch(operations, { ...options, atomic: true });
+  }
+
+  /** Like `parse`, for an operation of a transaction. */
+  parseStep(words) {
+    const { name, operands, options } = parse(words);
+    if (name === 'patch') operands[1] = JSON.parse(operands[1]);
+    return { name, operands: [this.tableFor(options), ...operands], options };
+  }
+
+  commit(operations, more) {
+    const transaction = this.client.operations();
+    for (const words of operations) {
+      const { name, operands, options } = this.parseStep(words);
+      transaction[name](...operands, options);
+    }
+    return transaction.commit(more);
+  }
+
+  read(gets) {
+    return this.client.read(gets.map((get) => this.parseStep(get).operands));
+  }
+
+  async transaction(steps) {
+    const raised = new Error('raised');
+    let runs = 0;
+    const work = async (tx) => {
+      const got = [];
+      runs++;
+      for (const words of steps) {
+        const { name, operands, options } = this.parseStep(words);
+        if (name === 'raise') throw raised;
+        if (name === 'meanwhile') {
+          await this.all(runs === 1 ? words.slice(1) : []);
+        } else if (name === 'get') {
+          got.push(await tx.get(...operands, options));
+        } else if (name === 'append') {
+          const [table, key, suffix] = operands;
+          tx.put(
+            table,
+            key,
+            ((await tx.get(table, key))?.value ?? '') + suffix,
+          );
+        } else {
+          tx[name](...operands, options);
+        }
+      }
+      return got;
+    };
+    try {
+      const got = shown(await this.client.transaction(work));
+      return { runs, got };
+    } catch (e) {
+      if (e === raised) return { runs, raised: true };
+      throw e;
+    }
   }
 
   async watch([count], options) {

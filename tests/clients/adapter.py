@@ -7,7 +7,6 @@ import asyncio
 import ctypes
 import inspect
 import json
-import logging
 import os
 import signal
 import sys
@@ -28,11 +27,8 @@ class Interrupted(BaseException):
     """Like KeyboardInterrupt."""
 
 
-class Warnings(logging.Handler):
-    messages: list[str] = []
-
-    def emit(self, record: logging.LogRecord) -> None:
-        self.messages.append(record.getMessage())
+class Raised(Exception):
+    """What the function of a transaction raises."""
 
 
 def shown(result: Any) -> Any:
@@ -44,6 +40,7 @@ def shown(result: Any) -> Any:
             "outcome": result.outcome,
             "version": result.version,
             "reason": result.reason,
+            "operation": result.operation,
             "keyed": bool(result.idempotency_key),
             "key": result.idempotency_key,
             "detail": str(result),
@@ -63,6 +60,14 @@ def shown(result: Any) -> Any:
 
 async def finished(result: Any) -> Any:
     return await result if inspect.isawaitable(result) else result
+
+
+def blocking(coroutine: Any) -> Any:
+    """Returns the result of a coroutine that never suspends."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return end.value
 
 
 def in_child(work: Callable[[], Awaitable[Any]]) -> Any:
@@ -95,7 +100,6 @@ class Calls:
         module = kvs.asyncio if IS_ASYNC else kvs
         self.client = module.connect(question["endpoints"], **options)
         self.table = self.client.table("t")
-        Warnings.messages.clear()
 
     def table_for(self, options: dict[str, Any]) -> Any:
         table = self.client.table(options.pop("table", "t"))
@@ -158,9 +162,6 @@ class Calls:
     async def where(self, template: str, value: Any) -> str:
         return kvs.where(template, value)
 
-    async def warnings(self, words: str) -> int:
-        return sum(words in message for message in Warnings.messages)
-
     async def slow_list(self, pause_ms: int) -> list[Any]:
         items = self.table.list()
         first = await anext(items) if IS_ASYNC else next(items)
@@ -199,6 +200,54 @@ class Calls:
 
     async def atomic(self, *operations: Any, **options: Any) -> Any:
         return await self.batch(*operations, atomic=True, **options)
+
+    def parse(self, words: list[Any]) -> tuple[str, list[Any], dict[str, Any]]:
+        """Returns the name, operands and options of an operation of a transaction."""
+        kind, *operands = words
+        options = dict(operands.pop()) if isinstance(operands[-1], dict) else {}
+        if kind == "patch":
+            operands[1] = json.loads(operands[1])
+        return kind, [self.table_for(options), *operands], options
+
+    async def commit(self, *operations: Any, **options: Any) -> Any:
+        transaction = self.client.operations()
+        for kind, operands, more in map(self.parse, operations):
+            getattr(transaction, kind)(*operands, **more)
+        return await finished(transaction.commit(**options))
+
+    async def read(self, *gets: Any) -> Any:
+        return await finished(self.client.read([self.parse(get)[1] for get in gets]))
+
+    async def transaction(self, *steps: Any) -> Any:
+        runs = 0
+
+        async def work(tx: Any) -> list[Any]:
+            nonlocal runs
+            runs += 1
+            got = []
+            for words in steps:
+                if words[0] == "raise":
+                    raise Raised
+                if words[0] == "meanwhile":
+                    await self.all(words[1:] if runs == 1 else [])
+                    continue
+                kind, operands, options = self.parse(words)
+                if kind == "get":
+                    got.append(await finished(tx.get(*operands, **options)))
+                elif kind == "append":
+                    table, key, suffix = operands
+                    item = await finished(tx.get(table, key))
+                    tx.put(table, key, (item.value if item else "") + suffix)
+                else:
+                    getattr(tx, kind)(*operands, **options)
+            return got
+
+        try:
+            function = work if IS_ASYNC else lambda tx: blocking(work(tx))
+            got = await finished(self.client.transaction(function))
+        except Raised:
+            return {"runs": runs, "raised": True}
+        return {"runs": runs, "got": shown(got)}
 
     async def watch(self, count: int, do: Any = (), **options: Any) -> list[str]:
         watch = await finished(self.table.watch(**options))
@@ -275,7 +324,6 @@ class Calls:
 
 
 async def main() -> None:
-    logging.getLogger("kvs").addHandler(Warnings(logging.WARNING))
     calls = None
     for line in sys.stdin:
         question = json.loads(line)

@@ -51,6 +51,19 @@ export async function allowed(): Promise<void> {
   await orders.patch('42', { total: await orders.count() });
   await orders.patch('42', [increment('/total'), { op: 'remove', path: '/a' }]);
 
+  const counts = client.table<number>('counts');
+  const paid: number = await client.transaction(async (tx) => {
+    const [order, count] = await tx.getMany([
+      [orders, '42'],
+      [counts, 'all'],
+    ]);
+    tx.put(counts, 'all', (count?.value ?? 0) + 1);
+    // @ts-expect-error: not an order
+    tx.put(orders, '42', 5);
+    return order?.value.total ?? 0;
+  });
+  await client.operations().put(counts, 'paid', paid).commit();
+
   // @ts-expect-error: not a literal
   where('@.a == {}', { b: 1 });
   // @ts-expect-error: not an order

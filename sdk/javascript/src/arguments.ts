@@ -55,6 +55,13 @@ const RULES = {
   delete: { takes: ['ifVersion', ...WRITE], ignores: CONTENT },
   touch: { takes: WRITE, ignores: CONTENT },
   add: { takes: ['ttl', ...WRITE], ignores: CONTENT },
+  check: {
+    takes: [...CONDITIONS, 'ifPresent', 'where', 'partitionKey'],
+    ignores: ['signal'],
+  },
+  transaction: { takes: ['timeout', 'signal'], ignores: [] },
+  'transaction.get': { takes: ['partitionKey'], refuses: FILTER },
+  commit: { takes: ['idempotencyKey', 'timeout', 'signal'], ignores: [] },
   batch: { takes: ['atomic'], ignores: ['signal'] },
   run: {
     takes: ['idempotencyKey', 'signal'],

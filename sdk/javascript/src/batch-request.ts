@@ -38,7 +38,7 @@ export class BatchRequest {
       atomic: options.atomic || undefined,
       max_bytes: options.isRest ? REST_BYTES_MAX : undefined,
     });
-    const onlyReads = operations.every(({ kind }) => kind === 'get');
+    const onlyReads = operations.every((operation) => operation.onlyReads);
     const path = `${table.path}/batch${onlyReads ? '/read' : ''}${parameters}`;
     this.request = new Request('POST', path, {
       headers: [['Content-Type', 'application/x-ndjson']],
@@ -94,6 +94,9 @@ export class BatchRequest {
 
   /** Returns the error of the operation that made an atomic batch fail. */
   cause(): KvsError | undefined {
+    const codes = [...this.failures.values()].map(({ code }) => code);
+    if (this.successes.size > 0 || !codes.includes('conflict'))
+      return undefined;
     for (const [index, failure] of this.failures) {
       if (failure.code !== 'conflict') return this.errorOf(index, failure);
     }
@@ -109,7 +112,7 @@ export class BatchRequest {
     const unread: Operation[] = [];
     for (let index = operations.length - 1; index >= 0; index--) {
       const operation = operations[index]!;
-      if (operation.kind !== 'get') written.add(operation.item);
+      if (!operation.onlyReads) written.add(operation.item);
       else if (failures.get(index)?.status !== 413) continue;
       else if (!written.has(operation.item)) unread.push(operation);
     }

@@ -17,6 +17,7 @@ import type { TableLayout } from './map.js';
 import { Operation, type Kind } from './operation.js';
 import type {
   CallOptions,
+  CheckOptions,
   Conditional,
   GetOptions,
   PatchOptions,
@@ -99,6 +100,16 @@ export class Batch {
     }
     const members = { by: BigInt(by), ttl: ttlText(options.ttl) };
     return this.append('add', key, options, members);
+  }
+
+  /** Changes nothing, but fails an atomic batch unless the condition holds. */
+  check(key: Key, options: CheckOptions): this {
+    const members = {
+      if_version: options?.ifVersion,
+      if_absent: options?.ifAbsent || undefined,
+      if_present: options?.ifPresent || undefined,
+    };
+    return this.append('check', key, options, members);
   }
 
   /** Runs all operations and resolves to their results, in order. Rejects with
@@ -224,7 +235,7 @@ export class Batch {
     await table.session.loadMap(table.scope, table.timeout, deadline);
     const layout = table.session.map.tables.get(table.name);
     const canDivide = layout?.canHash ?? false;
-    if (key === undefined || this.operations.every((o) => o.kind === 'get')) {
+    if (key === undefined || this.operations.every((o) => o.onlyReads)) {
       return layout;
     }
     const limited = table.withTimeout(deadline - now());

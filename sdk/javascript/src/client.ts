@@ -1,5 +1,12 @@
 // SPDX-License-Identifier: MIT
 import { checkOptions } from './arguments.js';
+import {
+  getsOf,
+  Operations,
+  Sender,
+  type ItemName,
+  type ItemsOf,
+} from './commit.js';
 import { AccessDenied, InvalidRequest, KvsError, NotFound } from './errors.js';
 import { defineIndex } from './indexes.js';
 import type {
@@ -7,11 +14,13 @@ import type {
   ConnectOptions,
   TableOptions,
   TableSettings,
+  TransactionOptions,
 } from './options.js';
 import type { Reply } from './reply.js';
 import { Request } from './request.js';
 import { Session } from './session.js';
 import { Table } from './table.js';
+import { runFunction, type Transaction } from './transaction.js';
 import type { Header, Transport } from './transport.js';
 import {
   decode,
@@ -52,6 +61,37 @@ export class Client {
       : session.timeout;
     const scope = session.scope.with(options.signal);
     return new Table<T>(session, checkTableName(name), options, timeout, scope);
+  }
+
+  /** Calls `work` with a Transaction, commits its writes completely or not at
+   * all, and resolves to its result. If an item that it has read has changed
+   * meanwhile, it is called again, so it must have no other effects. If it
+   * throws, nothing is written. Rejects with Conflict if the items keep changing
+   * until the timeout. */
+  async transaction<R>(
+    work: (tx: Transaction) => R,
+    options: TransactionOptions = {},
+  ): Promise<Awaited<R>> {
+    checkOptions('transaction', options);
+    return runFunction(new Sender(this.session, options), work);
+  }
+
+  /** Begins a transaction that is a list of operations, and takes one request:
+   * `client.operations().add(stock, 'tea', -1).put(orders, 'o1', 'tea').commit()`. */
+  operations(): Operations {
+    return new Operations(this.session);
+  }
+
+  /** Resolves to items of any tables as of one moment, with null for a missing
+   * one: `client.read([[accounts, 'a'], [accounts, 'b']])`. For an item with a
+   * partition key, pass `table.within(partitionKey)`. */
+  async read<const N extends readonly ItemName[]>(
+    items: N,
+    options: TransactionOptions = {},
+  ): Promise<ItemsOf<N>> {
+    checkOptions('transaction', options);
+    const sender = new Sender(this.session, options);
+    return (await sender.read(getsOf(items))) as ItemsOf<N>;
   }
 
   /** Resolves to all tables with their settings. */

@@ -14,6 +14,8 @@ export {
 export type { Page } from './pages.js';
 export { Lock } from './lock.js';
 export { Batch } from './batch.js';
+export { Operations, type ItemName, type ItemsOf } from './commit.js';
+export { Transaction } from './transaction.js';
 export { Item, type Duration, type Key } from './values.js';
 export { Change, Watch } from './watch.js';
 export * from './errors.js';

@@ -16,6 +16,8 @@ export class KvsError extends Error {
   version?: string;
   /** If a condition failed: "missing", "exists", "version" or "where". */
   reason?: string;
+  /** Of a transaction: the operation that failed, counted from 0. */
+  operation?: number;
   /** The server that was asked last. */
   endpoint = '';
   /** Identifies the request in the server's log. */
@@ -41,8 +43,8 @@ export class AccessDenied extends KvsError {}
 /** No such table, index or path. A missing item is not an error: `get` returns
  * null. */
 export class NotFound extends KvsError {}
-/** The item does not meet `ifAbsent`, `ifVersion` or `where`; see `reason` and
- * `version`. */
+/** The item does not meet `ifAbsent`, `ifPresent`, `ifVersion` or `where`; see
+ * `reason` and `version`. */
 export class ConditionFailed extends KvsError {}
 /** Changes after this cursor are no longer kept: begin again with `{ after:
  * 'start' }`. With the code "table_replaced", begin the list or query again. */
@@ -59,7 +61,8 @@ export class PatchFailed extends Conflict {}
 export class TooLarge extends KvsError {}
 /** The server's disk or memory is full. Deletes still work. */
 export class StorageFull extends KvsError {}
-/** No server could handle the request in time. A write was not applied. */
+/** No server could handle the request in time. A write was not applied, unless
+ * `outcome` is "applied". */
 export class Unavailable extends KvsError {}
 /** The write may or may not have been applied. Repeat the same call with
  * `idempotencyKey: error.idempotencyKey`: it takes effect once. With the code

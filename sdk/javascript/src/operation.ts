@@ -14,7 +14,8 @@ import {
   type Key,
 } from './values.js';
 
-export type Kind = 'get' | 'put' | 'patch' | 'delete' | 'touch' | 'add';
+export type Kind =
+  'get' | 'put' | 'patch' | 'delete' | 'touch' | 'add' | 'check';
 
 /** Servers refuse a larger batch. */
 const LINE_MAX = 16 << 20;
@@ -55,6 +56,10 @@ export class Operation {
   /** Equal for operations on the same item. */
   get item(): string {
     return `${escape(this.routingKey)}/${escape(keyBytes(this.key))}`;
+  }
+
+  get onlyReads(): boolean {
+    return this.kind === 'get' || this.kind === 'check';
   }
 
   /** Whether the API has this operation only in batches. */
@@ -98,8 +103,8 @@ export class Operation {
     return this.itemOf(members, reply.status === 204 ? undefined : reply.body);
   }
 
-  /** Such responses do not repeat the keys. */
-  private itemOf(members: Record<string, unknown>, data?: Uint8Array): Item {
+  /** Returns the item with these members and the keys of this operation. */
+  itemOf(members: Record<string, unknown>, data?: Uint8Array): Item {
     putBytes(members, 'key', this.key);
     if (this.partitionKey)
       putBytes(members, 'partition_key', this.partitionKey);

@@ -102,6 +102,19 @@ export interface PatchOptions extends VersionOptions, GetOptions {
   ttl?: Duration | 'none';
 }
 
+/** A check needs one of its conditions. */
+export interface CheckOptions extends Conditional {
+  ifVersion?: string;
+  ifAbsent?: boolean;
+  ifPresent?: boolean;
+}
+
+export interface TransactionOptions extends CallOptions {
+  /** Of each request, and for further runs of a function after its first
+   * conflict. Default: the client's timeout. */
+  timeout?: Duration;
+}
+
 export type UpdateOptions = Pick<
   PutOptions,
   'ttl' | 'indexes' | 'contentType' | 'partitionKey'

@@ -27,7 +27,7 @@ const ADVICE: Record<string, string> = {
   table_not_found: '. Create it with client.createTable',
   unauthenticated: '. Pass a token to connect',
 };
-const REPEAT =
+export const REPEAT_ADVICE =
   '. It may have been applied: repeat it with idempotencyKey: error.idempotencyKey';
 const EMPTY = new Uint8Array();
 
@@ -182,7 +182,7 @@ export class Reply {
     let advice = ADVICE[code] ?? '';
     if (outcome === 'unknown') {
       Class = errors.OutcomeUnknown;
-      advice = status === 410 ? '' : REPEAT; // it would get 410 again
+      advice = status === 410 ? '' : REPEAT_ADVICE; // it would get 410 again
     } else if (problem.needs) {
       advice = `. This needs the role ${problem.needs}, but the token has the role ${problem.role}`;
     }
@@ -194,7 +194,8 @@ export class Reply {
       idempotencyKey,
       reason: problem.reason,
       requestId: this.headers['kvs-request-id'] ?? '',
-      version: this.version || undefined,
+      version: this.version || problem.version,
+      operation: problem.operation,
     });
   }
 }

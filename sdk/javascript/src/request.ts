@@ -10,7 +10,7 @@ import type { Data } from './values.js';
 export const LONG_POLL_MAX = 30_000;
 
 const ITEM_PATH =
-  /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes)\b|restore\b)/;
+  /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes)\b|restore\b|transactions\b)/;
 
 /** An item whose key has the segment "." or "..": what precedes the key, the
  * key, and a query. */
@@ -39,6 +39,10 @@ export interface RequestOptions {
   body?: Data;
   /** The partition key; undefined if any storage server will do. */
   routingKey?: Uint8Array;
+  /** The table that has the partition key, if the path names none. */
+  table?: string;
+  /** It changes no data, although it is a POST. */
+  onlyReads?: boolean;
   /** Send an Idempotency-Key: `key` if set, otherwise a new one. */
   keyed?: boolean;
   key?: string;
@@ -64,6 +68,9 @@ export class Request {
   /** An attempt, or an earlier call with the same key, may have been
    * applied. */
   doubt: boolean;
+  /** A server has said that an attempt was applied, but not with what
+   * result. */
+  isApplied = false;
   readonly path: string;
 
   constructor(
@@ -73,8 +80,8 @@ export class Request {
   ) {
     this.path = avoidDots(path);
     const match = ITEM_PATH.exec(path);
-    this.table = match ? (match[1] ?? '') : undefined;
-    this.isWrite = verb !== 'GET' && verb !== 'HEAD';
+    this.table = match ? (match[1] ?? options.table ?? '') : undefined;
+    this.isWrite = verb !== 'GET' && verb !== 'HEAD' && !options.onlyReads;
     this.repeatable = !this.isWrite || !!(options.keyed || options.repeatable);
     this.key = options.key;
     this.doubt = options.key !== undefined;

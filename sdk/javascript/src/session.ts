@@ -45,7 +45,6 @@ export class Session {
   private readonly keys = new KeyGenerator();
   private readonly budget: RetryBudget;
   private readonly loader: MapLoader;
-  private readonly warnedCodes = new Set<string>();
 
   constructor(
     readonly transport: Transport,
@@ -72,14 +71,6 @@ export class Session {
   close(): void {
     this.closing.cancel('closed');
     this.transport.close();
-  }
-
-  /** Logs a KVS-Warning, once for each code. */
-  private passOnWarning(warning?: string): void {
-    const code = warning?.split(';', 1)[0];
-    if (!code || this.warnedCodes.has(code)) return;
-    this.warnedCodes.add(code);
-    console.warn(`kvs: ${warning}`);
   }
 
   /** Resolves to a successful response, or rejects with a KvsError. `left` is
@@ -219,7 +210,6 @@ export class Session {
     let verdict = reply;
     reply.endpoint = call.server!.url;
     this.loader.observe(reply);
-    this.passOnWarning(reply.headers['kvs-warning']);
     if (reply.ok) {
       try {
         verdict = request.options.parse?.(reply) ?? reply;
@@ -231,6 +221,7 @@ export class Session {
       reply.status = 421;
     }
     request.doubt ||= request.isWrite && (reply.doubt || verdict.isAmbiguous);
+    request.isApplied ||= reply.problem.outcome === 'applied';
     call.redirect =
       verdict.status === 421
         ? this.map.learn(verdict.problem.leader)
@@ -262,5 +253,9 @@ function notSent({ scope, server }: Call, why: string): Reply {
 function conclude(request: Request, reply: Reply): Reply {
   if (reply.ok) return reply; // a batch in which some operations have failed
   const outcome = request.isWrite ? reply.outcome(request.doubt) : undefined;
-  throw reply.error(String(request), outcome, request.key);
+  throw reply.error(
+    String(request),
+    request.isApplied ? 'applied' : outcome,
+    request.key,
+  );
 }

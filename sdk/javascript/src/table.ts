@@ -261,8 +261,8 @@ export class Table<T = any> {
   }
 
   /** Combines operations into one call: `await table.batch().put('a',
-   * 1).delete('b').run()`. With `atomic`, either all or none take effect; the
-   * items must then have the same partition key. */
+   * 1).delete('b').run()`. With `atomic`, it is a transaction on this table:
+   * either all or none take effect. */
   batch(options: { atomic?: boolean } = {}): Batch {
     checkOptions('batch', options);
     return new Batch(this, options.atomic ?? false);

@@ -65,6 +65,12 @@ export class Item<T = any> {
     return this.decoded.value;
   }
 
+  /** Returns an equal item, which decodes a value of its own. @internal */
+  copy(): Item<T> {
+    const copy = Object.create(Item.prototype);
+    return Object.assign(copy, this, { decoded: undefined });
+  }
+
   /** What JSON.stringify writes for an item. JSON has no bytes, and
    * JSON.stringify refuses a bigint. So bytes are in `valueBase64` and
    * `keyBase64`, and an integer beyond 2^53 is a string. */

@@ -15,18 +15,22 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 from typing import (
     TYPE_CHECKING,
     Any,
     AsyncIterator,
     Callable,
     Coroutine,
+    Iterable,
     Iterator,
     List,
     Optional,
+    Tuple,
     TypeVar,
 )
 
+from . import _commit, _transaction
 from . import asyncio as _aio
 from ._blocking import BlockingPool, run
 from ._documents import increment, where
@@ -75,6 +79,7 @@ __all__ = [
     "Lock",
     "LockLost",
     "NotFound",
+    "Operations",
     "OutcomeUnknown",
     "Page",
     "PatchFailed",
@@ -82,6 +87,7 @@ __all__ = [
     "StorageFull",
     "Table",
     "TooLarge",
+    "Transaction",
     "Unavailable",
     "Watch",
     "connect",
@@ -148,6 +154,30 @@ class Client:
     create_table = _blocking(_aio.Client.create_table)  # type: ignore[arg-type]
     delete_table = _blocking(_aio.Client.delete_table)
     request = _blocking(_aio.Client.request)
+    read = _blocking(_aio.Client.read)
+
+    def transaction(
+        self,
+        function: Callable[[Transaction], T],
+        *,
+        timeout: Optional[Duration] = None,
+    ) -> T:
+        async def call(one: _transaction.Run) -> T:
+            result = function(Transaction(one))
+            if inspect.iscoroutine(result):
+                result.close()
+                raise TypeError("an async function needs a client of kvs.asyncio")
+            return result
+
+        limit = self.inner._limit(timeout)
+        return run(_transaction.run_function(self.inner.calls, limit, call))
+
+    transaction.__doc__ = _aio.Client.transaction.__doc__
+
+    def operations(self, *, timeout: Optional[Duration] = None) -> Operations:
+        return Operations(self.inner.calls, self.inner._limit(timeout))
+
+    operations.__doc__ = _aio.Client.operations.__doc__
 
     def table(
         self,
@@ -212,8 +242,8 @@ class Table:
     def batch(self, *, atomic: bool = False) -> Batch:
         """Combines operations into one call: table.batch().put("a", 1).run()
 
-        With atomic=True, either all or none take effect; the items must then have the
-        same partition_key."""
+        With atomic=True, it is a transaction on this table: either all or none take
+        effect."""
         return Batch(self.inner, atomic)
 
 
@@ -224,3 +254,31 @@ class Batch(_aio.Batch):
         self, *, idempotency_key: Optional[str] = None
     ) -> List[Any]:
         return run(super().run(idempotency_key=idempotency_key))
+
+
+class Operations(_aio.Operations):
+    __doc__ = _aio.Operations.__doc__
+
+    def commit(  # type: ignore[override]
+        self, *, idempotency_key: Optional[str] = None
+    ) -> List[Any]:
+        return run(super().commit(idempotency_key=idempotency_key))
+
+    commit.__doc__ = _aio.Operations.commit.__doc__
+
+
+class Transaction(_transaction.BaseTransaction):
+    __doc__ = _aio.Transaction.__doc__
+
+    def get(
+        self, table: Table, key: Key, *, partition_key: Optional[Key] = None
+    ) -> Optional[Item]:
+        batch = _commit.batch_in(table).get(key, partition_key=partition_key)
+        return run(self._run.get([_commit.Step.of(batch)]))[0]
+
+    get.__doc__ = _aio.Transaction.get.__doc__
+
+    def get_many(self, items: Iterable[Tuple[Table, Key]]) -> List[Optional[Item]]:
+        return run(self._run.get(_commit.gets_of(items)))
+
+    get_many.__doc__ = _aio.Transaction.get_many.__doc__

@@ -166,6 +166,28 @@ class Batch:
             Operation("add", key, partition_key, by=by, ttl=ttl_text(ttl), where=where)
         )
 
+    def check(
+        self: B,
+        key: Key,
+        *,
+        if_version: Optional[str] = None,
+        if_absent: bool = False,
+        if_present: bool = False,
+        where: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+    ) -> B:
+        """Changes nothing, but fails an atomic batch unless the condition holds."""
+        operation = Operation(
+            "check",
+            key,
+            partition_key,
+            if_version=if_version,
+            if_absent=if_absent or None,
+            if_present=if_present or None,
+            where=where,
+        )
+        return self._append(operation)
+
     async def run(self, *, idempotency_key: Optional[str] = None) -> List[Any]:
         """Runs all operations and returns their results, in order.
 
@@ -285,7 +307,7 @@ class _BatchRun:
         await session.load_map(self._deadline, self._table.timeout)
         layout = session.map.tables.get(self._table.name)
         can_divide = layout is not None and layout.can_hash
-        if self._key is None or all(one.kind == "get" for one in operations):
+        if self._key is None or all(one.only_reads for one in operations):
             return layout
         if await self._record_form(can_divide):
             return layout
@@ -364,7 +386,7 @@ class BatchRequest:
         self._is_rest = is_rest
         self._successes: Dict[int, Any] = {}
         self._failures: Dict[int, Reply] = {}
-        only_reads = all(operation.kind == "get" for operation in operations)
+        only_reads = all(operation.only_reads for operation in operations)
         path = table_path(
             table.name,
             "/batch/read" if only_reads else "/batch",
@@ -426,7 +448,8 @@ class BatchRequest:
     def cause(self) -> Optional[Error]:
         """Returns the error of the operation that made an atomic batch fail."""
         causes = [i for i, f in sorted(self._failures.items()) if f.code != "conflict"]
-        return self._error(causes[0]) if causes else None
+        has_failed = 0 < len(causes) < len(self._failures) and not self._successes
+        return self._error(causes[0]) if has_failed else None
 
     def unread(self) -> List[Operation]:
         """Returns the gets that did not fit into the response, unless a later
@@ -436,7 +459,7 @@ class BatchRequest:
         for index in reversed(range(len(self._operations) if self._failures else 0)):
             operation = self._operations[index]
             name = operation.key, operation.routing_key
-            if operation.kind != "get":
+            if not operation.only_reads:
                 written.add(name)
             elif index in self._failures and self._failures[index].status == 413:
                 if name not in written:

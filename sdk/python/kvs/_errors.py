@@ -19,6 +19,7 @@ class Error(Exception):
     status           HTTP status of the last response; 0 if there was none
     version          if a condition failed: the item's current version
     reason           if a condition failed: "missing", "exists", "version" or "where"
+    operation        of a transaction: the operation that failed, counted from 0
     endpoint         the server that was asked last
     request_id       identifies the request in the server's log
     idempotency_key  pass it to the same write to repeat it safely
@@ -30,6 +31,7 @@ class Error(Exception):
     status: int = 0
     version: Optional[str] = None
     reason: Optional[str] = None
+    operation: Optional[int] = None
     endpoint: str = ""
     request_id: str = ""
     idempotency_key: Optional[str] = None
@@ -56,8 +58,8 @@ class NotFound(Error):
 
 
 class ConditionFailed(Error):
-    """The item does not meet `if_absent`, `if_version` or `where`; see `reason` and
-    `version`."""
+    """The item does not meet `if_absent`, `if_present`, `if_version` or `where`; see
+    `reason` and `version`."""
 
 
 class ChangesGone(Error):
@@ -86,7 +88,8 @@ class StorageFull(Error):
 
 
 class Unavailable(Error):
-    """No server could handle the request in time. A write was not applied."""
+    """No server could handle the request in time. A write was not applied, unless
+    `outcome` says "applied"."""
 
 
 class OutcomeUnknown(Error):

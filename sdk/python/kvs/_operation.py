@@ -50,6 +50,10 @@ class Operation:
         return self.partition_key or self.key
 
     @property
+    def only_reads(self) -> bool:
+        return self.kind in ("get", "check")
+
+    @property
     def needs_batch(self) -> bool:
         """Whether the API has this operation only in batches."""
         return self.kind in ("touch", "add") or bool(

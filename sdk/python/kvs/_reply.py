@@ -19,7 +19,7 @@ _ADVICE = {
     "table_not_found": ". Create it with client.create_table",
     "unauthenticated": ". Pass token= to connect",
 }
-_REPEAT = (
+REPEAT_ADVICE = (
     ". It may have been applied: repeat it with idempotency_key=error.idempotency_key"
 )
 
@@ -153,7 +153,8 @@ class Reply:
         advice = _ADVICE.get(self.code, "")
         if outcome == UNKNOWN:
             kind = _errors.OutcomeUnknown
-            advice = "" if self.status == 410 else _REPEAT  # it would get 410 again
+            # A repetition would get 410 again.
+            advice = "" if self.status == 410 else REPEAT_ADVICE
         elif "needs" in self.problem:
             advice = (
                 f". This needs the role {self.problem['needs']}, "
@@ -166,7 +167,8 @@ class Reply:
             status=self.status,
             endpoint=self.endpoint,
             idempotency_key=key,
-            version=self.version or None,
+            version=self.version or self.problem.get("version"),
+            operation=self.problem.get("operation"),
             reason=self.problem.get("reason"),
             request_id=self.headers.get("kvs-request-id", ""),
         )

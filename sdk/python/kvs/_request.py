@@ -15,7 +15,8 @@ from ._reply import Reply
 LONG_POLL_MAX = 30.0
 
 _ITEM_PATH = re.compile(
-    r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b)"
+    r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b"
+    r"|transactions\b)"
 )
 # A path whose key has the segment "." or "..". Groups: start, key, query.
 _DOT_KEY = re.compile(
@@ -39,11 +40,13 @@ class Request:
                  is invalid. For a batch, may return the failure of an operation, which
                  then decides whether to retry
     doubt        an attempt, or an earlier call with the same key, may have been applied
+    is_applied   a server has said that an attempt was applied, but not with what result
     abandoned    the caller is gone, so there must be no further attempt
     name         what errors call it, instead of its verb and path
     final_code   the code of an error that must not be retried, although it is temporary
     """
 
+    is_applied = False
     abandoned = False
     name = ""
     final_code: Optional[str] = None

@@ -8,9 +8,10 @@ import os
 import ssl
 import time
 from dataclasses import dataclass
-from typing import Optional, Sequence, Set, Tuple, Type
+from typing import Optional, Sequence, Tuple, Type
 
 from ._discovery import PARSE_ERRORS, MapLoader
+from ._errors import APPLIED
 from ._keys import KeyGenerator
 from ._map import ClusterMap
 from ._pool import Pool, closed_reply, is_from_signal_handler
@@ -69,14 +70,6 @@ class Session:
         self._keys = KeyGenerator()
         self._budget = RetryBudget(settings.retries_per_second)
         self._loader = MapLoader(self.map, self.pool, settings.token, self._budget)
-        self._warned_codes: Set[str] = set()
-
-    def _pass_on_warning(self, warning: str) -> None:
-        """Logs a KVS-Warning, once for each code."""
-        code = warning.partition(";")[0]
-        if code not in self._warned_codes:
-            self._warned_codes.add(code)
-            logger.warning("%s", warning)
 
     async def call(
         self, request: Request, timeout: float, deadline: Optional[float] = None
@@ -201,8 +194,6 @@ class Session:
     def _examine(self, request: Request, server: Server, reply: Reply) -> Reply:
         """Learns from a reply, and returns the one that decides whether to retry."""
         self._loader.observe(reply)
-        if warning := reply.headers.get("kvs-warning"):
-            self._pass_on_warning(warning)
         verdict = reply
         if reply.ok and request.parse is not None:
             try:
@@ -216,6 +207,7 @@ class Session:
             reply.status = 421
         if request.is_write:
             request.doubt |= reply.doubt or verdict.is_ambiguous
+            request.is_applied |= reply.problem.get("outcome") == APPLIED
         return verdict
 
 
@@ -239,6 +231,8 @@ def _conclude(request: Request, reply: Reply) -> Reply:
     if reply.ok:  # a batch in which some operations have failed
         return reply
     outcome = reply.outcome(request.doubt) if request.is_write else None
+    if request.is_applied:
+        outcome = APPLIED
     raise reply.error(str(request), outcome, request.key)
 
 

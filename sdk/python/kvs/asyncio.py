@@ -15,15 +15,31 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import inspect
 import json
 import re
 import ssl
 import time
-from typing import Any, AsyncIterator, Callable, Dict, List, Mapping, Optional, Union
+from typing import (
+    Any,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Dict,
+    Iterable,
+    List,
+    Mapping,
+    Optional,
+    Tuple,
+    TypeVar,
+    Union,
+    cast,
+)
 from urllib.parse import quote
 
-from . import _errors, _indexes, _pages
+from . import _commit, _errors, _indexes, _pages
 from ._batch import Batch as Batch
+from ._commit import Operations as Operations
 from ._documents import Patch, check_text
 from ._lock import Lock as Lock
 from ._operation import Operation
@@ -33,6 +49,8 @@ from ._request import LONG_POLL_MAX, Request, table_path
 from ._session import Sessions, Settings
 from ._streams import StreamPool
 from ._token import Token
+from ._transaction import Run, run_function
+from ._transaction import Transaction as Transaction
 from ._update import encode_keeping, encode_like, inherit, remember_numbers
 from ._values import (
     Duration,
@@ -46,6 +64,8 @@ from ._values import (
     ttl_text,
 )
 from ._watch import Watch as Watch
+
+T = TypeVar("T")
 
 SHARED_SIZE_MAX = 64 << 10  # bytes; larger values are sent in a request of their own
 _TABLE_NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
@@ -139,6 +159,44 @@ class Client:
         """
         return Table(self.calls, name, seconds(timeout), read, acks)
 
+    async def transaction(
+        self,
+        function: Callable[[Transaction], Awaitable[T]],
+        *,
+        timeout: Optional[Duration] = None,
+    ) -> T:
+        """Calls `function` with a Transaction, commits its writes completely or not at
+        all, and returns its result. If an item that it has read has changed meanwhile,
+        it is called again, so it must have no other effects. If it raises an exception,
+        nothing is written.
+
+        timeout  of each request, and for further runs after the first conflict, which
+                 then end with Conflict; default: the client's timeout
+        """
+
+        async def call(run: Run) -> T:
+            result = function(Transaction(run))
+            return cast(T, await result if inspect.isawaitable(result) else result)
+
+        return await run_function(self.calls, self._limit(timeout), call)
+
+    def operations(self, *, timeout: Optional[Duration] = None) -> Operations:
+        """Begins a transaction that is a list of operations, and takes one request:
+        client.operations().add(stock, "tea", -1).put(orders, "o1", "tea").commit()"""
+        return Operations(self.calls, self._limit(timeout))
+
+    async def read(
+        self,
+        items: Iterable[Tuple[_commit.AnyTable, Key]],
+        *,
+        timeout: Optional[Duration] = None,
+    ) -> List[Optional[Item]]:
+        """Returns items of any tables as of one moment, with None for a missing one:
+        client.read([(accounts, "a"), (accounts, "b")]). For an item with a partition
+        key, pass table.within(partition_key)."""
+        gets = _commit.gets_of(items)
+        return await _commit.read(self.calls, gets, self._limit(timeout))
+
     async def tables(self) -> List[Dict[str, Any]]:
         """Returns all tables with their settings."""
         return list((await self.request("GET", "/v1/tables"))["tables"])
@@ -209,8 +267,10 @@ class Client:
             repeatable=repeatable,
             parse=_parse_body,
         )
-        limit = seconds(timeout) or self.calls.settings.timeout
-        return (await self.calls.current().call(request, limit)).value
+        return (await self.calls.current().call(request, self._limit(timeout))).value
+
+    def _limit(self, timeout: Optional[Duration]) -> float:
+        return seconds(timeout) or self.calls.settings.timeout
 
 
 class Table:
@@ -465,8 +525,8 @@ class Table:
     def batch(self, *, atomic: bool = False) -> Batch:
         """Combines operations into one call: await table.batch().put("a", 1).run()
 
-        With atomic=True, either all or none take effect; the items must then have the
-        same partition_key."""
+        With atomic=True, it is a transaction on this table: either all or none take
+        effect."""
         return Batch(self, atomic)
 
     def list(

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: MIT
+// Transactions that are a list of operations. Functions are in transaction.ts.
+
+import { checkOptions } from './arguments.js';
+import type { Batch } from './batch.js';
+import type { Scope } from './cancel.js';
+import type { Patch } from './documents.js';
+import { InvalidRequest, KvsError } from './errors.js';
+import { Operation, type Kind } from './operation.js';
+import type {
+  CheckOptions,
+  Conditional,
+  GetOptions,
+  PatchOptions,
+  PutOptions,
+  TouchOptions,
+  TransactionOptions,
+  VersionOptions,
+} from './options.js';
+import { Reply } from './reply.js';
+import { Request } from './request.js';
+import type { Session } from './session.js';
+import type { Table } from './table.js';
+import {
+  milliseconds,
+  parseSelections,
+  query,
+  type Duration,
+  type Item,
+  type Key,
+} from './values.js';
+
+/** A table and a key. */
+export type ItemName<T = any> = readonly [Table<T>, Key];
+
+/** For each name, an item with the type of its table. */
+export type ItemsOf<N extends readonly ItemName[]> = {
+  -readonly [I in keyof N]: N[I] extends ItemName<infer T>
+    ? Item<T> | null
+    : never;
+};
+
+/** The idempotency key belongs to the whole transaction. */
+type Own<Options> = Omit<Options, 'idempotencyKey'>;
+
+/** An operation of a transaction, with its table. */
+export class Step {
+  private constructor(
+    readonly table: Table,
+    readonly operation: Operation,
+  ) {
+    operation.members.table = table.name;
+  }
+
+  /** Lets a batch check the arguments, and takes its operation. */
+  static of(table: Table, append: (batch: Batch) => Batch): Step {
+    if (typeof table?.batch !== 'function') {
+      throw new InvalidRequest(`expected a Table from client.table: ${table}`);
+    }
+    return new Step(table, append(table.batch()).operations[0]!);
+  }
+
+  /** Equal for operations on the same item. */
+  get name(): string {
+    return `${this.table.name}/${this.operation.item}`;
+  }
+
+  toString(): string {
+    return `${this.operation} in ${this.table.name}`;
+  }
+
+  /** Returns another operation on the same item. */
+  withKind(kind: Kind, members: Record<string, unknown> = {}): Step {
+    const { key, partitionKey } = this.operation;
+    return new Step(
+      this.table,
+      new Operation(kind, key, partitionKey, members),
+    );
+  }
+}
+
+export const getsOf = (items: readonly ItemName[]): Step[] =>
+  items.map(([table, key]) => Step.of(table, (batch) => batch.get(key)));
+
+/** The methods are those of Table, with the table as their first argument. */
+export abstract class Writes {
+  protected abstract append(step: Step): this;
+
+  put<T>(
+    table: Table<T>,
+    key: Key,
+    value: NoInfer<T>,
+    options?: Own<PutOptions>,
+  ): this {
+    return this.append(Step.of(table, (b) => b.put(key, value, options)));
+  }
+
+  /** A missing item fails the transaction. */
+  patch(
+    table: Table,
+    key: Key,
+    patch: Patch,
+    options?: Own<PatchOptions>,
+  ): this {
+    return this.append(Step.of(table, (b) => b.patch(key, patch, options)));
+  }
+
+  delete(table: Table, key: Key, options?: Own<VersionOptions>): this {
+    return this.append(Step.of(table, (b) => b.delete(key, options)));
+  }
+
+  /** A missing item fails the transaction. */
+  touch(
+    table: Table,
+    key: Key,
+    ttl?: Duration | 'none',
+    options?: Conditional,
+  ): this {
+    return this.append(Step.of(table, (b) => b.touch(key, ttl, options)));
+  }
+
+  add(
+    table: Table,
+    key: Key,
+    by?: number | bigint,
+    options?: Own<TouchOptions>,
+  ): this {
+    return this.append(Step.of(table, (b) => b.add(key, by, options)));
+  }
+
+  /** Changes nothing, but fails the transaction unless the condition holds. */
+  check(table: Table, key: Key, options: CheckOptions): this {
+    return this.append(Step.of(table, (b) => b.check(key, options)));
+  }
+}
+
+/** Up to 1,000 operations on any tables, which take effect in order, and
+ * completely or not at all. The methods are those of Table, with the table as
+ * their first argument. */
+export class Operations extends Writes {
+  private readonly steps: Step[] = [];
+
+  /** @internal */
+  constructor(private readonly session: Session) {
+    super();
+  }
+
+  get length(): number {
+    return this.steps.length;
+  }
+
+  get(table: Table, key: Key, options?: GetOptions & Conditional): this {
+    return this.append(Step.of(table, (b) => b.get(key, options)));
+  }
+
+  /** Runs the transaction and resolves to the results of its operations, in
+   * order. If one of them fails, rejects with its error, whose `operation`
+   * counts from 0.
+   *
+   * If the transaction took effect, but a result is too large to be returned,
+   * an error is in the place of that result. */
+  async commit(
+    options: { idempotencyKey?: string } & TransactionOptions = {},
+  ): Promise<any[]> {
+    checkOptions('commit', options);
+    if (options.idempotencyKey === '') {
+      throw new InvalidRequest('the idempotencyKey is empty');
+    }
+    const sender = new Sender(this.session, options);
+    return sender.send([...this.steps], { key: options.idempotencyKey });
+  }
+
+  protected append(step: Step): this {
+    step.operation.number = this.steps.length;
+    this.steps.push(step);
+    return this;
+  }
+}
+
+interface SendOptions {
+  /** The idempotency key. */
+  key?: string;
+  reservation?: string;
+  reserve?: Duration;
+  /** In ms. */
+  timeout?: number;
+}
+
+/** Sends the requests of one call. @internal */
+export class Sender {
+  readonly timeout: number;
+  private readonly scope: Scope;
+
+  constructor(
+    private readonly session: Session,
+    { timeout, signal }: TransactionOptions,
+  ) {
+    this.timeout = timeout ? milliseconds(timeout) : session.timeout;
+    this.scope = session.scope.with(signal);
+  }
+
+  async read(steps: Step[]): Promise<(Item | null)[]> {
+    const results = await this.send(steps);
+    const error = results.find((result) => result instanceof KvsError);
+    if (error) throw error;
+    return results;
+  }
+
+  /** Sends a transaction to the leader of its first item, and resolves to its
+   * results. */
+  async send(steps: Step[], options: SendOptions = {}): Promise<any[]> {
+    const { key, reservation, reserve, timeout = this.timeout } = options;
+    const [first] = steps;
+    if (!first) return [];
+    const write = steps.find(({ operation }) => !operation.onlyReads);
+    const acks = write?.table.options.acks;
+    const rest =
+      write || reservation ? query({ acks, reservation, reserve }) : '/read';
+    const request = new Request('POST', `/v1/transactions${rest}`, {
+      headers: [['Content-Type', 'application/x-ndjson']],
+      body: steps.map(({ operation }) => operation.line).join(''),
+      table: first.table.name,
+      routingKey: first.operation.routingKey,
+      onlyReads: !write,
+      keyed: Boolean(write),
+      key: write && key,
+      parse: (reply) => parseResults(steps, reply),
+    });
+    request.name = () => 'transaction';
+    try {
+      return (await this.session.call(request, this.scope, timeout)).value;
+    } catch (e) {
+      if (e instanceof KvsError && steps[e.operation ?? -1]) {
+        const detail = e.message.slice(String(request).length);
+        reword(e, `${request}: ${steps[e.operation!]}${detail}`);
+      }
+      throw e;
+    }
+  }
+}
+
+/** Changes the message of an error, also where its stack repeats it. */
+export function reword(error: Error, message: string): void {
+  error.stack = error.stack?.replace(error.message, () => message);
+  error.message = message;
+}
+
+function parseResults(steps: Step[], reply: Reply): void {
+  const text = reply.text.trimEnd().replaceAll('\n', ',');
+  const selects = steps.some(({ operation }) => operation.members.select);
+  const lines: any[] = (selects ? parseSelections : JSON.parse)(`[${text}]`);
+  if (lines.length !== steps.length) {
+    throw new Error('there is no result for each operation');
+  }
+  reply.value = steps.map((step, index) => {
+    const line = lines[index];
+    if (line.status < 400) return step.operation.parseSuccess(line);
+    if (line.status === 404)
+      return step.operation.kind === 'get' ? null : false;
+    const failure = Reply.fromFailedLine(line, reply);
+    return failure.error(String(step), failure.problem.outcome);
+  });
+}

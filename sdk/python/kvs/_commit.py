@@ -1,0 +1,306 @@
+# SPDX-License-Identifier: MIT
+"""Transactions that are a list of operations. Functions are in _transaction.py."""
+
+from __future__ import annotations
+
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Dict,
+    Iterable,
+    List,
+    Mapping,
+    NamedTuple,
+    Optional,
+    Sequence,
+    Tuple,
+    TypeVar,
+    Union,
+)
+from urllib.parse import urlencode
+
+from ._batch import Batch
+from ._documents import Patch
+from ._errors import Error, InvalidRequest
+from ._operation import Operation
+from ._reply import Reply
+from ._request import Request
+from ._values import Duration, Item, Key, parse_response
+
+if TYPE_CHECKING:
+    from . import Table as BlockingTable
+    from ._session import Sessions
+    from .asyncio import Table
+
+    AnyTable = Union[Table, BlockingTable]
+
+W = TypeVar("W", bound="Writes")
+Name = Tuple[str, bytes, bytes]  # of an item: its table, partition key and key
+
+
+class Step(NamedTuple):
+    """An operation of a transaction, with its table."""
+
+    table: Table
+    operation: Operation
+
+    @classmethod
+    def of(cls, batch: Batch) -> Step:
+        """Takes the only operation of a batch, which has checked its arguments."""
+        batch.operations[0].members["table"] = batch.table.name
+        return cls(batch.table, batch.operations[0])
+
+    @property
+    def name(self) -> Name:
+        return self.table.name, self.operation.routing_key, self.operation.key
+
+    def __str__(self) -> str:
+        return f"{self.operation} in {self.table.name}"
+
+    def with_kind(self, kind: str, **members: Any) -> Step:
+        """Returns another operation on the same item."""
+        key, partition_key = self.operation.key, self.operation.partition_key
+        members["table"] = self.table.name
+        return Step(self.table, Operation(kind, key, partition_key, **members))
+
+
+def batch_in(table: AnyTable) -> Batch:
+    inner: Any = getattr(table, "inner", table)
+    if not hasattr(inner, "calls"):
+        raise TypeError(f"expected a Table from client.table, not {table!r}")
+    return Batch(inner, atomic=False)
+
+
+def gets_of(items: Iterable[Tuple[AnyTable, Key]]) -> List[Step]:
+    return [Step.of(batch_in(table).get(key)) for table, key in items]
+
+
+class Writes:
+    """The methods are those of Table, with the table as their first argument."""
+
+    def __init__(self) -> None:
+        self._steps: List[Step] = []
+
+    def _append(self: W, batch: Batch) -> W:
+        step = Step.of(batch)
+        step.operation.number = len(self._steps)
+        self._steps.append(step)
+        return self
+
+    def put(
+        self: W,
+        table: AnyTable,
+        key: Key,
+        value: Any,
+        *,
+        ttl: Optional[Duration] = None,
+        if_absent: bool = False,
+        if_version: Optional[str] = None,
+        indexes: Optional[Mapping[str, Any]] = None,
+        content_type: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
+    ) -> W:
+        batch = batch_in(table).put(
+            key,
+            value,
+            ttl=ttl,
+            if_absent=if_absent,
+            if_version=if_version,
+            indexes=indexes,
+            content_type=content_type,
+            partition_key=partition_key,
+            where=where,
+        )
+        return self._append(batch)
+
+    def patch(
+        self: W,
+        table: AnyTable,
+        key: Key,
+        patch: Patch,
+        *,
+        where: Optional[str] = None,
+        select: Optional[str] = None,
+        if_version: Optional[str] = None,
+        ttl: Optional[Duration] = None,
+        partition_key: Optional[Key] = None,
+    ) -> W:
+        """A missing item fails the transaction."""
+        batch = batch_in(table).patch(
+            key,
+            patch,
+            where=where,
+            select=select,
+            if_version=if_version,
+            ttl=ttl,
+            partition_key=partition_key,
+        )
+        return self._append(batch)
+
+    def delete(
+        self: W,
+        table: AnyTable,
+        key: Key,
+        *,
+        if_version: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
+    ) -> W:
+        batch = batch_in(table).delete(
+            key, if_version=if_version, partition_key=partition_key, where=where
+        )
+        return self._append(batch)
+
+    def touch(
+        self: W,
+        table: AnyTable,
+        key: Key,
+        ttl: Optional[Duration] = None,
+        *,
+        partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
+    ) -> W:
+        """A missing item fails the transaction."""
+        return self._append(
+            batch_in(table).touch(key, ttl, partition_key=partition_key, where=where)
+        )
+
+    def add(
+        self: W,
+        table: AnyTable,
+        key: Key,
+        by: int = 1,
+        *,
+        ttl: Optional[Duration] = None,
+        partition_key: Optional[Key] = None,
+        where: Optional[str] = None,
+    ) -> W:
+        batch = batch_in(table).add(
+            key, by, ttl=ttl, partition_key=partition_key, where=where
+        )
+        return self._append(batch)
+
+    def check(
+        self: W,
+        table: AnyTable,
+        key: Key,
+        *,
+        if_version: Optional[str] = None,
+        if_absent: bool = False,
+        if_present: bool = False,
+        where: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+    ) -> W:
+        """Changes nothing, but fails the transaction unless the condition holds."""
+        batch = batch_in(table).check(
+            key,
+            if_version=if_version,
+            if_absent=if_absent,
+            if_present=if_present,
+            where=where,
+            partition_key=partition_key,
+        )
+        return self._append(batch)
+
+
+class Operations(Writes):
+    """Up to 1,000 operations on any tables, which take effect in order, and completely
+    or not at all. The methods are those of Table, with the table as their first
+    argument."""
+
+    def __init__(self, calls: Sessions, timeout: float) -> None:
+        super().__init__()
+        self._calls = calls
+        self._timeout = timeout
+
+    def __len__(self) -> int:
+        return len(self._steps)
+
+    def get(
+        self: W,
+        table: AnyTable,
+        key: Key,
+        *,
+        select: Optional[str] = None,
+        where: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+    ) -> W:
+        batch = batch_in(table).get(
+            key, select=select, where=where, partition_key=partition_key
+        )
+        return self._append(batch)
+
+    async def commit(self, *, idempotency_key: Optional[str] = None) -> List[Any]:
+        """Runs the transaction and returns the results of its operations, in order. If
+        one of them fails, raises its error, whose `operation` counts from 0.
+
+        If the transaction took effect, but a result is too large to be returned, an
+        error is in the place of that result."""
+        if idempotency_key is not None and not idempotency_key:
+            raise InvalidRequest("the idempotency_key is empty")
+        return await send(self._calls, self._steps, self._timeout, idempotency_key)
+
+
+async def read(
+    calls: Sessions, gets: Sequence[Step], timeout: float
+) -> List[Optional[Item]]:
+    results = await send(calls, gets, timeout)
+    for result in results:
+        if isinstance(result, Error):
+            raise result
+    return results
+
+
+async def send(
+    calls: Sessions,
+    steps: Sequence[Step],
+    timeout: float,
+    key: Optional[str] = None,
+    **parameters: str,
+) -> List[Any]:
+    """Sends a transaction to the leader of its first item, and returns its results."""
+    if not steps:
+        return []
+    first = steps[0]
+    writes = [step for step in steps if not step.operation.only_reads]
+    path = "/v1/transactions" if writes or parameters else "/v1/transactions/read"
+    if writes and writes[0].table.acks:
+        parameters["acks"] = writes[0].table.acks
+
+    def parse(reply: Reply) -> None:
+        lines = parse_response(b"[" + b",".join(reply.body.splitlines()) + b"]")
+        if len(lines) != len(steps):
+            raise ValueError(f"{len(lines)} results for {len(steps)} operations")
+        reply.value = [_result(step, line, reply) for step, line in zip(steps, lines)]
+
+    request = Request(
+        "POST",
+        f"{path}?{urlencode(parameters)}" if parameters else path,
+        routing_key=first.operation.routing_key,
+        body=b"".join(step.operation.line for step in steps),
+        content_type="application/x-ndjson",
+        keyed=bool(writes),
+        key=key if writes else None,
+        repeatable=True,
+        parse=parse,
+    )
+    request.table = first.table.name
+    request.is_write = bool(writes)
+    request.name = "transaction"
+    try:
+        return list((await calls.current().call(request, timeout)).value)
+    except Error as error:
+        if error.operation in range(len(steps)):
+            rest = str(error).removeprefix(request.name)
+            error.args = (f"{request.name}: {steps[error.operation or 0]}{rest}",)
+        raise
+
+
+def _result(step: Step, line: Dict[str, Any], reply: Reply) -> Any:
+    if line["status"] < 400:
+        return step.operation.parse_success(line)
+    if line["status"] == 404:
+        return None if step.operation.kind == "get" else False
+    failure = Reply.from_failed_line(line, reply)
+    return failure.error(str(step), failure.problem.get("outcome"), None)
