@@ -252,14 +252,14 @@ static void step_apply(struct step *st, struct partition *p)
     if (rc != 0) {
         step_refuse(st, rc, 0);
     } else {
-        reply_after(st, p, partition_settle);
+        reply_after(st, p, partition_await_log);
     }
 }
 
 static void step_abort(struct step *st, struct partition *p)
 {
     partition_release(p, st->head.attempt, 0);
-    partition_release(p, st->head.reservation, st->head.keep_ms);
+    partition_release(p, st->head.reservation, 0);
     (void)partition_abort(p, st->head.attempt); /* otherwise the partition asks the home */
     reply_only(st, REPLY_DONE);
 }
@@ -271,7 +271,7 @@ static void step_ask(struct step *st, struct partition *p)
         return;
     }
     reply_begin(st, REPLY_NO);
-    reply_after(st, p, partition_settle);
+    reply_after(st, p, partition_await_log);
 }
 
 static void step_run(struct route *r, const struct table *t, struct partition *p)
