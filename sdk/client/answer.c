@@ -49,6 +49,11 @@ static void read_problem(struct record *rec, struct kvs_result *r, struct kvs_sl
     r->detail = detail_of(rec, o);
     r->reason = json_is_string(json_object_get(o, "reason")) ? member(rec, o, "reason") : NULL;
     r->retry_after_ms = after < 0 || after > 3600000 ? 0 : (uint64_t)after;
+    if (json_is_integer(json_object_get(o, "operation"))) {
+        r->has_operation = 1;
+        r->operation = (uint32_t)json_integer_value(json_object_get(o, "operation"));
+        r->item.version = json_object_get(o, "version") == NULL ? NULL : member(rec, o, "version");
+    }
     f->retry_after_ms = r->retry_after_ms;
     f->outcome = fate_named(member(rec, o, "outcome"));
     f->retryable = json_is_true(json_object_get(o, "retryable"));

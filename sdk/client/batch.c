@@ -39,6 +39,7 @@ struct line {
     size_t place, place_len;    /* where its partition key is; its key follows, up to `at` */
     uint32_t next;              /* next line of the same part, or END */
     uint32_t is_read, is_wrong; /* is_wrong: refused before sending */
+    uint32_t may_miss;          /* an atomic batch continues if its item is missing */
     uint32_t has_own_result;    /* and not that of a whole request */
     uint32_t doubt;             /* an earlier response left open whether it was applied */
 };
@@ -108,6 +109,19 @@ static uint32_t decisive(const struct batch *b)
     return first == END ? 0 : first;
 }
 
+/* Whether this is an atomic batch that has taken effect, although it may have missed items. */
+static int has_committed(const struct batch *b)
+{
+    for (uint32_t i = 0; i < b->count; i++) {
+        const struct kvs_result *r = b->results[i];
+
+        if (r->code != 0 && !(b->lines[i].may_miss && strcmp(r->problem, "not_found") == 0)) {
+            return 0;
+        }
+    }
+    return b->count > 0 && (b->flags & KVS_BATCH_ALL_OR_NONE) != 0;
+}
+
 static void batch_done(struct batch *b)
 {
     struct call *call = b->call;
@@ -131,6 +145,12 @@ static void batch_done(struct batch *b)
     }
     if (bad != NULL && bad->code != 0 && b->count > 1 && b->lines[cause].has_own_result) {
         record_fail(call->record, bad->code, "operation %u: %s", cause, bad->detail);
+    }
+    if (has_committed(b)) {
+        r->status = r->code == 0 ? r->status : 200;
+        r->code = 0;
+        r->fate = call->retry.write ? KVS_FATE_APPLIED : KVS_FATE_NONE;
+        r->problem = r->detail = "";
     }
     /* A get has no fate, but the writes of an atomic batch that it has made fail have one. */
     for (uint32_t i = 0; r->code != 0 && (b->flags & KVS_BATCH_ALL_OR_NONE) != 0 && i < b->count;
@@ -587,7 +607,7 @@ static void put_line(struct batch *b, const struct kvs_op *op, struct line *l)
     kvs_buf_append(&b->text, place.ptr, place.len);
     kvs_buf_append(&b->text, op->key.ptr, op->key.len);
     l->at = b->text.len;
-    line_write(&b->text, op, b->kept_indexes);
+    line_write(&b->text, NULL, op, b->kept_indexes);
     l->len = b->text.len - l->at;
 }
 
@@ -598,7 +618,10 @@ static int write_down(struct batch *b, const char *table, const struct kvs_op *o
     for (uint32_t i = 0; i < b->count; i++) {
         int rc = op_check(rec, table, &ops[i]);
 
-        b->lines[i] = (struct line){.next = END, .is_read = ops[i].kind == KVS_OP_GET};
+        b->lines[i] =
+            (struct line){.next = END,
+                          .is_read = (uint32_t)op_only_reads(&ops[i]),
+                          .may_miss = ops[i].kind == KVS_OP_GET || ops[i].kind == KVS_OP_DELETE};
         b->call->retry.write |= !b->lines[i].is_read;
         if (rc == 0) {
             put_line(b, &ops[i], &b->lines[i]);

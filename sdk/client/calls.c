@@ -158,7 +158,7 @@ static void forget_answer(struct call *call)
     r->reason = NULL;
     r->status = 0;
     r->retry_after_ms = 0;
-    call->warning = NULL;
+    r->has_operation = r->operation = 0;
     call->map_version = 0;
     call->placed = call->too_big = 0;
 }
@@ -168,6 +168,9 @@ static void refuse(struct call *call, int code, const char *detail)
     call->record->r.fate = call->retry.doubt   ? KVS_FATE_UNKNOWN
                            : call->retry.write ? KVS_FATE_NOT_APPLIED
                                                : KVS_FATE_NONE;
+    if (call->retry.applied) {
+        call->record->r.fate = KVS_FATE_APPLIED;
+    }
     record_fail(call->record, code, "%s", detail);
     call_finish(call);
 }
@@ -505,9 +508,6 @@ void call_ended(struct call *call)
     }
     if (is_our_fault(call)) {
         return;
-    }
-    if (call->warning != NULL) {
-        client_warn(c, call->warning);
     }
     if (f->end == TRY_ANSWERED && !retry_is_success(f->status)) {
         look_at_problem(call);

@@ -227,26 +227,6 @@ uint64_t client_timeout_ms(const struct kvs_client *c, uint64_t timeout_ms)
     return timeout_ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : timeout_ms;
 }
 
-void client_warn(struct kvs_client *c, const char *warning)
-{
-    uint32_t hash = (uint32_t)kvs_hash64(kvs_slice(warning, strcspn(warning, ";")), 0);
-
-    for (uint32_t i = 0; i < c->warned_count; i++) {
-        if (c->warned[i] == hash) {
-            return;
-        }
-    }
-    if (c->warned_count == CLIENT_WARNINGS_MAX || !header_ok(warning)) {
-        return;
-    }
-    c->warned[c->warned_count++] = hash;
-    if (c->conf.on_warning != NULL) {
-        c->conf.on_warning(c->conf.arg, warning);
-    } else {
-        (void)fprintf(stderr, "kvs: %s\n", warning);
-    }
-}
-
 uint32_t client_dice(struct kvs_client *c)
 {
     c->random ^= c->random << 13;

@@ -6,6 +6,7 @@
  *                                   responses to results
  *   lock.c update.c ranges.c        built from those: locks, read-modify-write, full pages and
  *   indexes.c                       counts, adding and dropping indexes
+ *   commit.c transaction.c          transactions: lists of operations, and functions
  *   where.c                         inserts values into a filter
  *   process.c                       forks and interruptions
  *   calls.c choose.c state.c        run a call from its first attempt to the last
@@ -195,7 +196,6 @@ struct call {
     int placed;           /* the response names a partition, so it comes from a storage server */
     int headed;           /* all headers have arrived */
     int too_big, no_memory;
-    const char *warning;       /* KVS-Warning of this attempt; or NULL */
     const char *refusal;       /* the detail of the last 5xx; or NULL */
     const char *breakdown;     /* server and reason of the last failed connection; or NULL */
     char why[CURL_ERROR_SIZE]; /* the reason if there was no response */
@@ -474,8 +474,7 @@ void wire_wake(struct kvs_client *c, uint64_t at_ns);
 /* ---- client.c -------------------------------------------------------------------------------- */
 
 /* How many idempotency keys are tried in order to find one that belongs to the item's partition. */
-#define CLIENT_KEY_TRIES    256u
-#define CLIENT_WARNINGS_MAX 32u /* different codes; further ones are not reported */
+#define CLIENT_KEY_TRIES 256u
 
 struct kvs_client {
     struct kvs_client_conf conf; /* with the defaults filled in */
@@ -494,9 +493,8 @@ struct kvs_client {
     atomic_int interrupted; /* set by kvs_client_interrupt, until it has ended a call */
     int shields;            /* calls that start now get is_shielded */
     uint64_t random, key_number;
-    char key_stem[12];                                  /* the end of its serial keys */
-    uint32_t warned[CLIENT_WARNINGS_MAX], warned_count; /* hashes of the codes of warnings */
-    uint32_t polled; /* the user polls the descriptor, so the timer must be set */
+    char key_stem[12]; /* the end of its serial keys */
+    uint32_t polled;   /* the user polls the descriptor, so the timer must be set */
     uint32_t turning;
     uint32_t turn; /* for choosing between equivalent servers */
     struct follow {
@@ -517,8 +515,6 @@ int client_seed(struct kvs_client *c, struct kvs_error *err);
 void token_refresh(struct kvs_client *c, uint64_t now_ns); /* before each attempt */
 /* The timeout of a call that has asked for this one; 0 is the default. */
 uint64_t client_timeout_ms(const struct kvs_client *c, uint64_t timeout_ms);
-/* Reports a KVS-Warning, unless one with the same code was reported before. */
-void client_warn(struct kvs_client *c, const char *warning);
 uint32_t client_dice(struct kvs_client *c);
 /* Creates a serial idempotency key, which is unique among all clients; see protocol.md. */
 void client_new_key(struct kvs_client *c, char key[40]);
@@ -560,6 +556,7 @@ int clauses_keep(struct record *rec, const struct kvs_clauses **clauses);
 /* What is wrong with them, or NULL. */
 const char *clauses_wrong(const struct kvs_clauses *clauses);
 int op_is_patch(const struct kvs_op *op);
+int op_only_reads(const struct kvs_op *op); /* a get or a check */
 /* Checks an operation. Returns 0, or a code and stores the reason in rec. */
 int op_check(struct record *rec, const char *table, const struct kvs_op *op);
 /* Starts a new call as a get, put, patch or delete. */
@@ -568,8 +565,10 @@ void item_start(struct call *call, const char *table, const struct kvs_op *op);
 void item_over_http(struct call *call);
 /* Moves a key that a proxy could resolve, such as "..", from call->path to its query. */
 void dots_avoid(struct call *call);
-/* Appends an operation as a line of a batch. kept_indexes: see single_start. */
-void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes);
+/* Appends an operation as a line of a batch, or with a table, of a transaction. kept_indexes: see
+ * single_start. */
+void line_write(struct kvs_buf *b, const char *table, const struct kvs_op *op,
+                struct kvs_slice kept_indexes);
 /* Sets the idempotency key of a call, or creates one. */
 void call_key(struct call *call, const char *idempotency_key);
 /* Runs an operation that the API has only in batches, such as touch. Sends a batch with this single

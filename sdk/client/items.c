@@ -64,6 +64,11 @@ int op_is_patch(const struct kvs_op *op)
     return op->kind == KVS_OP_MERGE || op->kind == KVS_OP_PATCH;
 }
 
+int op_only_reads(const struct kvs_op *op)
+{
+    return op->kind == KVS_OP_GET || op->kind == KVS_OP_CHECK;
+}
+
 /* Adds the values of indexes as headers "name=value", both percent-encoded. Starts with the last
  * one, because call_header() adds headers at the front. The order must be the same as over gRPC,
  * since servers compare requests that have the same idempotency key. */
@@ -273,7 +278,7 @@ static const char *wrong_with(const char *table, const struct kvs_op *op)
     if (table == NULL || *table == '\0' || strlen(table) > KVS_TABLE_NAME_SIZE_MAX) {
         return "the name of a table must have 1 to 64 characters";
     }
-    if (op->kind < KVS_OP_GET || op->kind > KVS_OP_PATCH) {
+    if (op->kind < KVS_OP_GET || op->kind > KVS_OP_CHECK) {
         return "the kind of the operation is missing or invalid";
     }
     if (op->key.len == 0 || op->key.len > KVS_KEY_SIZE_MAX ||
@@ -293,8 +298,11 @@ static const char *wrong_with(const char *table, const struct kvs_op *op)
     if (op->idempotency_key != NULL && *op->idempotency_key == '\0' && op->kind != KVS_OP_GET) {
         return "the idempotency key is empty";
     }
-    if ((op->flags & KVS_OP_IF_ABSENT) != 0 && op->kind > KVS_OP_PUT) {
-        return "only a put can have the condition that the item is absent";
+    if ((op->flags & KVS_OP_IF_ABSENT) != 0 && op->kind > KVS_OP_PUT && op->kind != KVS_OP_CHECK) {
+        return "only a put or a check can have the condition that the item is absent";
+    }
+    if ((op->flags & KVS_OP_IF_PRESENT) != 0 && op->kind != KVS_OP_CHECK) {
+        return "only a check can have the condition that the item is present";
     }
     if ((op->flags & OP_ENVELOPE) != 0 && op->kind == KVS_OP_GET &&
         (op->if_version != NULL || (op->flags & KVS_OP_IF_ABSENT) != 0 || op->clauses != NULL)) {
@@ -486,7 +494,7 @@ int kvs_item_start(struct kvs_client *c, const char *table, const struct kvs_op 
     struct call *call;
     int rc;
 
-    if (op->kind == KVS_OP_TOUCH || op->kind == KVS_OP_ADD) {
+    if (op->kind == KVS_OP_TOUCH || op->kind == KVS_OP_ADD || op->kind == KVS_OP_CHECK) {
         return single_start(c, table, op, kvs_slice(NULL, 0), done, arg);
     }
     call = call_new(c, op->timeout_ms, done, arg, &rc);

@@ -72,10 +72,11 @@ static void put_patch(struct kvs_buf *b, const struct kvs_op *op)
     }
 }
 
-void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes)
+void line_write(struct kvs_buf *b, const char *table, const struct kvs_op *op,
+                struct kvs_slice kept_indexes)
 {
-    static const char *const NAMES[] = {"",      "get", "put",   "delete",
-                                        "touch", "add", "patch", "patch"};
+    static const char *const NAMES[] = {"",    "get",   "put",   "delete", "touch",
+                                        "add", "patch", "patch", "check"};
     char ttl[32];
 
     kvs_buf_printf(b, "{\"op\":\"%s\",", NAMES[op->kind]);
@@ -89,7 +90,10 @@ void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kep
         put_text(b, "content_type",
                  op->content_type == NULL ? "application/octet-stream" : op->content_type);
         put_indexes(b, op, kept_indexes);
+    }
+    if (op->kind == KVS_OP_PUT || op->kind == KVS_OP_CHECK) {
         kvs_buf_append_str(b, (op->flags & KVS_OP_IF_ABSENT) != 0 ? ",\"if_absent\":true" : "");
+        kvs_buf_append_str(b, (op->flags & KVS_OP_IF_PRESENT) != 0 ? ",\"if_present\":true" : "");
     }
     if (op_is_patch(op)) {
         put_patch(b, op);
@@ -105,5 +109,6 @@ void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kep
     put_text(b, "if_version", op->if_version);
     put_text(b, "where", where_of(op->clauses));
     put_text(b, "select", select_of(op->clauses));
+    put_text(b, "table", table);
     kvs_buf_append_str(b, "}\n");
 }

@@ -138,7 +138,7 @@ struct kvs_result *result_refusal(int code, const char *problem, const char *det
     if (rec == NULL) {
         return record_no_memory();
     }
-    rec->r.problem = problem;
+    rec->r.problem = record_text(rec, kvs_slice_str(problem));
     rec->r.fate = KVS_FATE_NOT_APPLIED;
     record_fail(rec, code, "%s", detail);
     return &rec->r;

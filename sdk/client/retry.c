@@ -73,6 +73,7 @@ int64_t retry_next(struct retry *r, struct budget *b, const struct facts *f, uin
 {
     uint64_t ms = 0, paid_ms;
 
+    r->applied |= r->write && f->end == TRY_ANSWERED && f->outcome == KVS_FATE_APPLIED;
     if (retry_is_unknown(r, f)) {
         r->doubt = 1;
         if (!r->keyed) {
@@ -110,6 +111,9 @@ uint32_t retry_fate(const struct retry *r, const struct facts *f)
         return KVS_FATE_NONE;
     }
     if (f->end == TRY_ANSWERED && (retry_is_success(f->status) || f->outcome == KVS_FATE_APPLIED)) {
+        return KVS_FATE_APPLIED;
+    }
+    if (r->applied) {
         return KVS_FATE_APPLIED;
     }
     return r->doubt && !settled ? KVS_FATE_UNKNOWN : KVS_FATE_NOT_APPLIED;

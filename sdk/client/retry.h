@@ -56,9 +56,10 @@ struct facts {
 struct retry {
     uint64_t deadline_ms;
     uint32_t redirects, pauses;
-    uint32_t write; /* the request is a write */
-    uint32_t keyed; /* the server recognizes a repeated request by its key */
-    uint32_t doubt; /* an earlier attempt may have been applied, or may still be */
+    uint32_t write;   /* the request is a write */
+    uint32_t keyed;   /* the server recognizes a repeated request by its key */
+    uint32_t doubt;   /* an earlier attempt may have been applied, or may still be */
+    uint32_t applied; /* a server has said that one was applied, but not with what result */
 };
 
 /* Returns the delay in ms until the next attempt, or RETRY_END. */

@@ -316,7 +316,9 @@ int kvs_path_has_items(struct kvs_slice path)
     size_t at = sizeof TABLES - 1;
 
     if (path.len < at || memcmp(path.ptr, TABLES, at) != 0) {
-        return kvs_slice_eq_str(path, "/v1/restore");
+        return kvs_slice_eq_str(path, "/v1/restore") ||
+               kvs_slice_eq_str(path, "/v1/transactions") ||
+               kvs_slice_eq_str(path, "/v1/transactions/read");
     }
     while (at < path.len && path.ptr[at] != '/') {
         at++;

@@ -16,26 +16,28 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
-import java.util.logging.Logger;
+import java.util.concurrent.atomic.AtomicInteger;
 import kvs.client.Batch;
 import kvs.client.Change;
 import kvs.client.Client;
 import kvs.client.Item;
+import kvs.client.ItemName;
 import kvs.client.Json;
 import kvs.client.KvsException;
 import kvs.client.Lock;
+import kvs.client.Operations;
 import kvs.client.Option;
 import kvs.client.Page;
 import kvs.client.Patch;
 import kvs.client.Table;
+import kvs.client.Transaction;
 import kvs.client.Watch;
+import kvs.client.Writes;
 
 /** Makes the suite's calls with the Java client: see README.md. */
 final class Adapter {
     private static final long SOON_MS = 200; // until a call is interrupted, or its client closed
-    private static final Logger LOGGER = Logger.getLogger("kvs");
 
     /** A call of the suite: ["put", "k", "v", {"ttl": "1h"}]. */
     private static final class Call {
@@ -71,13 +73,11 @@ final class Adapter {
     }
 
     private final Client client;
-    private final List<String> warnings = new CopyOnWriteArrayList<>();
 
     private Adapter(Map<String, Object> question) {
         List<String> endpoints =
                 list(question.get("endpoints")).stream().map(String::valueOf).toList();
         client = Client.connect(String.join(",", endpoints), toOptions(question));
-        LOGGER.setFilter(line -> !warnings.add(line.getMessage()));
     }
 
     @SuppressWarnings("unchecked")
@@ -125,6 +125,7 @@ final class Adapter {
         error.put("outcome", e.outcome == null ? null : e.outcome.name().toLowerCase(Locale.ROOT));
         error.put("version", e.version);
         error.put("reason", e.condition);
+        error.put("operation", e.operation);
         error.put("keyed", e.idempotencyKey != null);
         error.put("key", e.idempotencyKey);
         error.put("detail", e.getMessage());
@@ -173,6 +174,8 @@ final class Adapter {
                 return Option.asPut();
             case "if_absent":
                 return Option.ifAbsent();
+            case "if_present":
+                return Option.ifPresent();
             case "if_version":
                 return Option.ifVersion((String) value);
             case "indexes":
@@ -212,11 +215,13 @@ final class Adapter {
         }
     }
 
-    private Object run(Call call) {
+    private Table tableOf(Call call) {
         Table table = client.table((String) call.options.getOrDefault("table", "t"));
-        if (call.options.get("within") instanceof String key) {
-            table = table.within(key);
-        }
+        return call.options.get("within") instanceof String key ? table.within(key) : table;
+    }
+
+    private Object run(Call call) {
+        Table table = tableOf(call);
         switch (call.name) {
             case "get":
                 return table.get(call.text(0), call.more());
@@ -247,6 +252,12 @@ final class Adapter {
                 return runBatch(table.batch(), call);
             case "atomic":
                 return runBatch(table.atomicBatch(), call);
+            case "commit":
+                return commit(call);
+            case "read":
+                return client.read(call.operands.stream().map(this::nameIn).toList());
+            case "transaction":
+                return transaction(call);
             case "watch":
                 return watch(table, call);
             case "lock":
@@ -289,8 +300,6 @@ final class Adapter {
                 return true;
             case "where":
                 return Option.where(call.text(0), call.operands.get(1)).value();
-            case "warnings":
-                return warnings.stream().filter(line -> line.contains(call.text(0))).count();
             default:
                 throw new IllegalArgumentException(call.name);
         }
@@ -345,9 +354,75 @@ final class Adapter {
                 return batch.delete(call.text(0), call.more());
             case "touch":
                 return batch.touch(call.text(0), call.moreWithTtl());
+            case "check":
+                return batch.check(call.text(0), call.more());
             default:
                 return batch.add(call.text(0), call.number(1), call.more());
         }
+    }
+
+    private ItemName nameIn(Object words) {
+        Call call = new Call(words);
+        return tableOf(call).item(call.text(0));
+    }
+
+    private Object write(Writes<?> to, Call call) {
+        Table table = tableOf(call);
+        switch (call.name) {
+            case "put":
+                return to.put(table, call.text(0), call.text(1), call.more());
+            case "patch":
+                return to.patch(table, call.text(0), Json.read(call.text(1)), call.more());
+            case "delete":
+                return to.delete(table, call.text(0), call.more());
+            case "add":
+                return to.add(table, call.text(0), call.number(1), call.more());
+            default:
+                return to.check(table, call.text(0), call.more());
+        }
+    }
+
+    private Object commit(Call call) {
+        Operations operations = client.operations();
+        for (Object words : call.operands) {
+            Call step = new Call(words);
+            if (step.name.equals("get")) {
+                operations.get(tableOf(step), step.text(0), step.more());
+            } else {
+                write(operations, step);
+            }
+        }
+        return operations.commit(call.more());
+    }
+
+    private Object transaction(Call call) {
+        AtomicInteger runs = new AtomicInteger();
+        try {
+            Object got = client.transaction(tx -> runSteps(tx, call, runs.incrementAndGet()));
+            return Map.of("runs", runs.get(), "got", shown(got));
+        } catch (IllegalStateException raised) {
+            return Map.of("runs", runs.get(), "raised", true);
+        }
+    }
+
+    private List<Object> runSteps(Transaction tx, Call call, int run) {
+        List<Object> got = new ArrayList<>();
+        for (Object words : call.operands) {
+            Call step = new Call(words);
+            if (step.name.equals("raise")) {
+                throw new IllegalStateException();
+            } else if (step.name.equals("meanwhile")) {
+                all(run == 1 ? step.operands : null);
+            } else if (step.name.equals("get")) {
+                got.addAll(tx.getMany(List.of(nameIn(words))));
+            } else if (step.name.equals("append")) {
+                String old = tx.get(tableOf(step), step.text(0)).map(Item::text).orElse("");
+                tx.put(tableOf(step), step.text(0), old + step.text(1));
+            } else {
+                write(tx, step);
+            }
+        }
+        return got;
     }
 
     private List<String> watch(Table table, Call call) {

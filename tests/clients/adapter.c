@@ -2,6 +2,7 @@
  *
  * Makes the suite's calls with libkvs-client: see README.md. */
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@
 
 #define OPERATIONS_MAX 16
 #define INDEXES_MAX    8
+#define THREADS_MAX    16
 #define MEMBERS_MAX    4
 #define SOON_US        200000 /* until a call is interrupted */
 
@@ -77,10 +79,11 @@ json_t *shown_error(const struct kvs_result *r)
 {
     static const char *const OUTCOMES[] = {NULL, "not_applied", "applied", "unknown"};
 
-    return json_pack("{s:s, s:s, s:s?, s:s?, s:s?, s:b, s:s, s:s}", "error", class_of(r), "code",
-                     r->problem, "outcome", OUTCOMES[r->fate], "version", r->item.version, "reason",
-                     r->reason, "keyed", *r->idempotency_key != '\0', "key", r->idempotency_key,
-                     "detail", r->detail);
+    return json_pack("{s:o?, s:s, s:s, s:s?, s:s?, s:s?, s:b, s:s, s:s}", "operation",
+                     r->has_operation ? json_integer(r->operation) : NULL, "error", class_of(r),
+                     "code", r->problem, "outcome", OUTCOMES[r->fate], "version", r->item.version,
+                     "reason", r->reason, "keyed", *r->idempotency_key != '\0', "key",
+                     r->idempotency_key, "detail", r->detail);
 }
 
 json_t *shown_value(const struct kvs_item *item)
@@ -190,6 +193,8 @@ static void take_call(struct call *call, const json_t *words)
         {"delete", NULL, KVS_OP_DELETE},
         {"touch", NULL, KVS_OP_TOUCH},
         {"add", NULL, KVS_OP_ADD},
+        {"check", NULL, KVS_OP_CHECK},
+        {"append", "text/plain", KVS_OP_PUT},
     };
     const char *name = json_string_value(json_array_get(words, 0));
     const json_t *operand = json_array_get(words, 2);
@@ -220,7 +225,16 @@ static void take_call(struct call *call, const json_t *words)
     op->flags = json_is_true(json_object_get(more, "if_absent")) ? KVS_OP_IF_ABSENT : 0;
     op->flags |= json_is_true(json_object_get(more, "as_put")) ? KVS_OP_AS_PUT : 0;
     op->flags |= op->kind == KVS_OP_ADD && json_is_integer(operand) ? KVS_OP_BY_ZERO : 0;
+    op->flags |= json_is_true(json_object_get(more, "if_present")) ? KVS_OP_IF_PRESENT : 0;
     take_indexes(call, json_object_get(more, "indexes"));
+}
+
+json_t *shown_result(const struct kvs_result *r, const json_t *words)
+{
+    struct call call;
+
+    take_call(&call, words);
+    return shown(r, call.op.kind);
 }
 
 static json_t *batch(struct kvs_client *c, const json_t *words, uint32_t flags)
@@ -392,26 +406,6 @@ static json_t *where(struct kvs_client *c, const json_t *words)
     return *filter == '\0' ? json_pack("{s:s}", "error", "InvalidRequest") : json_string(filter);
 }
 
-static json_t *logged; /* the warnings of the current client */
-
-static void on_warning(void *arg, const char *warning)
-{
-    (void)arg;
-    (void)json_array_append_new(logged, json_string(warning));
-}
-
-static json_t *warnings(struct kvs_client *c, const json_t *words)
-{
-    json_int_t count = 0;
-
-    (void)c;
-    for (size_t i = 0; i < json_array_size(logged); i++) {
-        count += strstr(json_string_value(json_array_get(logged, i)),
-                        json_string_value(json_array_get(words, 1))) != NULL;
-    }
-    return json_integer(count);
-}
-
 static json_t *list(struct kvs_client *c, const json_t *words, int by_index)
 {
     const json_t *more = json_array_get(words, json_array_size(words) - 1);
@@ -485,7 +479,7 @@ json_t *run_all(struct kvs_client *c, const json_t *calls)
 }
 
 /* One after the other, because this client does not share requests. */
-static json_t *together(struct kvs_client *c, const json_t *words)
+json_t *together(struct kvs_client *c, const json_t *words)
 {
     json_t *calls = json_copy((json_t *)(uintptr_t)words), *out;
 
@@ -494,6 +488,153 @@ static json_t *together(struct kvs_client *c, const json_t *words)
     json_decref(calls);
     return out;
 }
+
+static int append_suffix(void *arg, const struct kvs_item *item, struct kvs_slice *ret_value)
+{
+    struct call *call = arg;
+
+    (void)snprintf(call->value, sizeof call->value, "%.*s%s", (int)item->value.len, item->value.ptr,
+                   call->op.value.ptr);
+    *ret_value = kvs_slice_str(call->value);
+    return 1;
+}
+
+/* ---- transactions ---------------------------------------------------------------------------- */
+
+static int is_named(const json_t *words, const char *name)
+{
+    return strcmp(json_string_value(json_array_get(words, 0)), name) == 0;
+}
+
+static struct kvs_step take_step(struct call *call, const json_t *words)
+{
+    const char *table = text(json_array_get(words, json_array_size(words) - 1), "table");
+
+    take_call(call, words);
+    return (struct kvs_step){table == NULL ? "t" : table, call->op};
+}
+
+static json_t *commit(struct kvs_client *c, const json_t *words)
+{
+    static struct call calls[OPERATIONS_MAX];
+    struct kvs_step steps[OPERATIONS_MAX] = {{0}};
+    const json_t *more = json_array_get(words, json_array_size(words) - 1);
+    size_t count = json_array_size(words) - (json_is_object(more) ? 2 : 1);
+    json_t *out = json_array();
+    struct kvs_result *r;
+
+    for (size_t i = 0; i < count; i++) {
+        steps[i] = take_step(&calls[i], json_array_get(words, i + 1));
+    }
+    steps[0].op.idempotency_key = text(more, "idempotency_key");
+    (void)kvs_commit_run(c, steps, count, &r);
+    for (size_t i = 0; i < r->result_count; i++) {
+        (void)json_array_append_new(out, shown(r->results[i], steps[i].op.kind));
+    }
+    return unless_failed(r, out);
+}
+
+struct function {
+    struct kvs_client *client;
+    const json_t *words;
+    json_t *got;
+    int runs;
+};
+
+static int run_step(struct function *f, struct kvs_tx *tx, const json_t *words)
+{
+    const struct kvs_item *item = NULL;
+    struct call call;
+    struct kvs_step step = take_step(&call, words);
+    int rc;
+
+    if (is_named(words, "get")) {
+        rc = kvs_tx_get_many(tx, &step, 1, &item);
+        (void)json_array_append_new(f->got, item == NULL ? json_false() : shown_value(item));
+        return rc;
+    }
+    if (is_named(words, "append") && kvs_tx_get(tx, step.table, step.op.key, &item) == 0 &&
+        item != NULL) {
+        (void)append_suffix(&call, item, &step.op.value);
+    }
+    return kvs_tx_write(tx, step.table, &step.op);
+}
+
+static int run_steps(void *arg, struct kvs_tx *tx)
+{
+    struct function *f = arg;
+    int rc = 0;
+
+    f->runs++;
+    (void)json_array_clear(f->got);
+    for (size_t i = 1; i < json_array_size(f->words) && rc == 0; i++) {
+        const json_t *words = json_array_get(f->words, i);
+
+        if (is_named(words, "raise")) {
+            rc = 1;
+        } else if (!is_named(words, "meanwhile")) {
+            rc = run_step(f, tx, words);
+        } else if (f->runs == 1) {
+            json_decref(together(f->client, words));
+        }
+    }
+    return rc;
+}
+
+static json_t *transaction(struct kvs_client *c, const json_t *words)
+{
+    struct function f = {c, words, json_array(), 0};
+    struct kvs_result *r;
+
+    if (kvs_transaction_run(c, run_steps, &f, 0, &r) == 1) {
+        kvs_result_free(r);
+        json_decref(f.got);
+        return json_pack("{s:i, s:b}", "runs", f.runs, "raised", 1);
+    }
+    return unless_failed(r, json_pack("{s:i, s:o}", "runs", f.runs, "got", f.got));
+}
+
+static json_t *current; /* the question that has made the current client */
+
+static struct kvs_client *connect_as(const json_t *question);
+
+struct worker {
+    pthread_t thread;
+    struct kvs_client *client;
+    const json_t *words;
+    json_t *out;
+};
+
+static void *worker_run(void *arg)
+{
+    struct worker *w = arg;
+
+    w->out = run(w->client, w->words);
+    return NULL;
+}
+
+/* A function blocks, so each needs a thread and a client of its own. */
+static json_t *many_functions(size_t count, const json_t *words)
+{
+    struct worker workers[THREADS_MAX];
+    json_int_t successes = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        workers[i] = (struct worker){.client = connect_as(current), .words = words};
+        if (pthread_create(&workers[i].thread, NULL, worker_run, &workers[i]) != 0) {
+            abort();
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        (void)pthread_join(workers[i].thread, NULL);
+        successes += json_object_get(workers[i].out, "got") != NULL;
+        json_decref(workers[i].out);
+        kvs_client_free(workers[i].client);
+    }
+    return json_integer(successes);
+}
+
+/* ---- other calls ----------------------------------------------------------------------------- */
 
 static json_t *watch(struct kvs_client *c, const json_t *words)
 {
@@ -583,6 +724,10 @@ static json_t *many(struct kvs_client *c, const json_t *words)
     json_int_t successes = 0;
     struct call call;
 
+    if (is_named(json_array_get(words, 2), "transaction")) {
+        return many_functions((size_t)json_integer_value(json_array_get(words, 1)),
+                              json_array_get(words, 2));
+    }
     take_call(&call, json_array_get(words, 2));
     for (json_int_t n = json_integer_value(json_array_get(words, 1)); n > 0; n--) {
         if (kvs_item_start(c, "t", &call.op, count_success, &successes) != 0) {
@@ -592,16 +737,6 @@ static json_t *many(struct kvs_client *c, const json_t *words)
     while (kvs_client_wait(c, -1) > 0) {
     }
     return json_integer(successes);
-}
-
-static int append_suffix(void *arg, const struct kvs_item *item, struct kvs_slice *ret_value)
-{
-    struct call *call = arg;
-
-    (void)snprintf(call->value, sizeof call->value, "%.*s%s", (int)item->value.len, item->value.ptr,
-                   call->op.value.ptr);
-    *ret_value = kvs_slice_str(call->value);
-    return 1;
 }
 
 static json_t *update(struct kvs_client *c, const json_t *words)
@@ -708,7 +843,9 @@ static json_t *run(struct kvs_client *c, const json_t *words)
                  {"drop_index", change_index},
                  {"increment", increment},
                  {"where", where},
-                 {"warnings", warnings}};
+                 {"commit", commit},
+                 {"read", commit},
+                 {"transaction", transaction}};
     const char *name = json_string_value(json_array_get(words, 0));
     const json_t *more = json_array_get(words, json_array_size(words) - 1);
     const char *table = text(more, "table");
@@ -762,8 +899,7 @@ static struct kvs_client *connect_as(const json_t *question)
                                        .key_file = text(question, "key_file"),
                                        .timeout_ms = number(question, "timeout"),
                                        .try_timeout_ms = number(question, "try_timeout"),
-                                       .answer_bytes_max = number(question, "max_answer"),
-                                       .on_warning = on_warning),
+                                       .answer_bytes_max = number(question, "max_answer")),
                        &c, &err) != 0) {
         (void)fprintf(stderr, "%s\n", err.msg);
         exit(1);
@@ -781,8 +917,8 @@ int main(void)
 
         if (json_object_get(question, "endpoints") != NULL) {
             kvs_client_free(c);
-            json_decref(logged);
-            logged = json_array();
+            json_decref(current);
+            current = json_incref(question);
             c = connect_as(question);
         }
         out = run_all(c, json_object_get(question, "calls"));
@@ -793,6 +929,6 @@ int main(void)
         json_decref(question);
     }
     kvs_client_free(c);
-    json_decref(logged);
+    json_decref(current);
     return 0;
 }

@@ -39,6 +39,8 @@ json_t *shown(const kvs::error &e)
     r.idempotency_key = e.idempotency_key.c_str();
     r.item.version = e.version.empty() ? nullptr : e.version.c_str();
     r.reason = e.reason.empty() ? nullptr : e.reason.c_str();
+    r.has_operation = e.operation.has_value();
+    r.operation = e.operation.value_or(0);
     return shown_error(&r);
 }
 
@@ -187,6 +189,129 @@ json_t *run_query(const kvs::table &table, const json_t *words)
     return nullptr;
 }
 
+// An operation of a transaction: ["put", "k", "v", {"table": "u"}]
+struct step {
+    step(kvs_client *c, const json_t *words)
+        : name(text(json_array_get(words, 0))), key(text(json_array_get(words, 1))),
+          operand(json_array_get(words, 2)), table(c, "t")
+    {
+        const json_t *more = json_array_get(words, json_array_size(words) - 1);
+
+        if (const json_t *other = json_object_get(more, "table")) {
+            table = kvs::table(c, text(other));
+        }
+        if (const json_t *within = json_object_get(more, "within")) {
+            table = table.within(text(within));
+        }
+        o.content_type = name == "put" || name == "append" ? "text/plain" : "";
+        o.if_absent = json_is_true(json_object_get(more, "if_absent"));
+        o.if_present = json_is_true(json_object_get(more, "if_present"));
+        o.where = text(json_object_get(more, "where"));
+        o.select = text(json_object_get(more, "select"));
+    }
+
+    template <typename Writes> void write(Writes &to) const
+    {
+        if (name == "put") {
+            to.put(table, key, text(operand), o);
+        } else if (name == "patch") {
+            to.patch(table, key, text(operand), o);
+        } else if (name == "delete") {
+            to.erase(table, key, o);
+        } else if (name == "add") {
+            to.add(table, key, json_integer_value(operand), o);
+        } else {
+            to.check(table, key, o);
+        }
+    }
+
+    std::string name, key;
+    const json_t *operand;
+    kvs::table table;
+    kvs::options o;
+};
+
+json_t *shown(const std::vector<std::optional<kvs::item>> &items)
+{
+    json_t *out = json_array();
+
+    for (const std::optional<kvs::item> &item : items) {
+        json_array_append_new(out, shown(item));
+    }
+    return out;
+}
+
+json_t *commit(kvs_client *c, const json_t *words)
+{
+    const json_t *more = json_array_get(words, json_array_size(words) - 1);
+    kvs::operations all(c);
+    kvs::options o;
+
+    for (size_t i = 1; json_is_array(json_array_get(words, i)); i++) {
+        const step s(c, json_array_get(words, i));
+
+        s.name == "get" ? (void)all.get(s.table, s.key, s.o) : s.write(all);
+    }
+    o.idempotency_key = text(json_object_get(more, "idempotency_key"));
+    const kvs::result r = all.commit(o);
+    json_t *out = json_array();
+
+    for (size_t i = 0; i < r->result_count; i++) {
+        json_array_append_new(out, shown_result(r->results[i], json_array_get(words, i + 1)));
+    }
+    return out;
+}
+
+json_t *read(kvs_client *c, const json_t *words)
+{
+    std::vector<kvs::step> gets;
+
+    for (size_t i = 1; i < json_array_size(words); i++) {
+        const step s(c, json_array_get(words, i));
+
+        gets.push_back({s.table, s.key});
+    }
+    return shown(kvs::read_items(c, gets));
+}
+
+json_t *transaction(kvs_client *c, const json_t *words)
+{
+    struct raised {
+    };
+    int runs = 0;
+    const auto function = [&](kvs::transaction &tx) {
+        std::vector<std::optional<kvs::item>> got;
+
+        runs++;
+        for (size_t i = 1; i < json_array_size(words); i++) {
+            const step s(c, json_array_get(words, i));
+
+            if (s.name == "raise") {
+                throw raised();
+            } else if (s.name == "meanwhile") {
+                json_decref(runs == 1 ? together(c, json_array_get(words, i)) : nullptr);
+            } else if (s.name == "get") {
+                got.push_back(tx.get(s.table, s.key));
+            } else if (s.name == "append") {
+                const std::optional<kvs::item> old = tx.get_many({{s.table, s.key}})[0];
+
+                tx.put(s.table, s.key, (old ? old->value : "") + text(s.operand), s.o);
+            } else {
+                s.write(tx);
+            }
+        }
+        return got;
+    };
+
+    try {
+        json_t *got = shown(kvs::run_transaction(c, function));
+
+        return json_pack("{s:i, s:o}", "runs", runs, "got", got);
+    } catch (const raised &) {
+        return json_pack("{s:i, s:b}", "runs", runs, "raised", 1);
+    }
+}
+
 json_t *run(kvs_client *c, const json_t *words)
 {
     const json_t *more = json_array_get(words, json_array_size(words) - 1);
@@ -198,6 +323,12 @@ json_t *run(kvs_client *c, const json_t *words)
 
     if (json_t *out = run_query(table, words)) {
         return out;
+    }
+    if (name == "commit" || name == "read") {
+        return name == "read" ? read(c, words) : commit(c, words);
+    }
+    if (name == "transaction") {
+        return transaction(c, words);
     }
     if (name == "batch" && json_array_size(words) == 2 && text(json_array_get(more, 0)) == "add" &&
         json_array_size(more) == 3 && json_is_integer(json_array_get(more, 2))) {

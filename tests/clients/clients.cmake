@@ -2,7 +2,7 @@
 # Tests of the clients: see README.md.
 add_executable(clients_adapter ${KVS_AREA_DIR}/adapter.c)
 set_target_properties(clients_adapter PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
-target_link_libraries(clients_adapter PRIVATE kvs::client kvs-flags jansson)
+target_link_libraries(clients_adapter PRIVATE kvs::client kvs-flags jansson pthread)
 
 # The project itself needs no compiler for C++.
 find_program(KVS_CXX NAMES c++ g++ clang++)
@@ -15,7 +15,7 @@ if(KVS_CXX AND NOT KVS_SANITIZE)
   add_executable(clients_adapter_cxx ${KVS_AREA_DIR}/adapter.c ${object})
   set_target_properties(clients_adapter_cxx PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   target_compile_definitions(clients_adapter_cxx PRIVATE ADAPTER_CXX)
-  target_link_libraries(clients_adapter_cxx PRIVATE kvs::client kvs-flags jansson stdc++)
+  target_link_libraries(clients_adapter_cxx PRIVATE kvs::client kvs-flags jansson pthread stdc++)
 endif()
 
 find_program(JAVAC javac)

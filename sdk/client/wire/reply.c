@@ -72,8 +72,6 @@ void reply_header(struct call *call, struct kvs_slice name, struct kvs_slice v)
         r->item.content_type = record_text(call->record, v);
     } else if (is(name, "ETag")) {
         read_entity_tag(call->record, v);
-    } else if (is(name, "KVS-Warning")) {
-        call->warning = record_text(call->record, v);
     } else if (is(name, "Content-Length")) {
         uint64_t n;
 

@@ -147,21 +147,6 @@ static void on_try(void *arg, const struct kvs_try *t)
     }
 }
 
-static void on_warning(void *arg, const char *warning)
-{
-    struct kvs_slice rest = kvs_slice_str(warning);
-
-    (void)kvs_list_next(&rest, ';'); /* its code */
-    ctl_warn(arg, rest.len == 0 ? warning : rest.ptr + strspn(rest.ptr, " "));
-}
-
-/* For clients that may run on other threads, which must not print. */
-static void ignore_warning(void *arg, const char *warning)
-{
-    (void)arg;
-    (void)warning;
-}
-
 static int client_new(struct ctl *ctl, int is_observed, struct kvs_client **ret_client,
                       struct kvs_error *err)
 {
@@ -176,7 +161,7 @@ static int client_new(struct ctl *ctl, int is_observed, struct kvs_client **ret_
                             (uint32_t)(ctl->timeout_ms > 86400000u ? 86400000u : ctl->timeout_ms),
                         .connections = (uint32_t)clients, .fail_fast = 1,
                         .answer_bytes_max = ANSWER_BYTES_MAX, .on_try = is_observed ? on_try : NULL,
-                        .on_warning = is_observed ? on_warning : ignore_warning, .arg = ctl),
+                        .arg = ctl),
         ret_client, err);
 }
 

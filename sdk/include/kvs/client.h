@@ -100,8 +100,7 @@ struct kvs_client_conf {
     /* A file whose first word is the token, instead of `token`; or NULL. It is read again every
      * second while requests are sent, so that it can be replaced before it expires. */
     const char *token_file;
-    /* Gets the warnings of servers about a likely mistake in the program, "CODE; a sentence", once
-     * for each code. NULL: they are printed on standard error. */
+    /* Never called. It keeps its place for programs that set it. */
     void (*on_warning)(void *arg, const char *warning);
 };
 
@@ -173,7 +172,7 @@ struct kvs_result {
     uint32_t tries; /* number of requests sent */
     /* Code of the API, such as "not_leader", or of this library: "no_answer", "bad_answer",
      * "no_problem_document" (from a proxy or another kind of server), "not_sent", "interrupted",
-     * "lock_too_late". "" after a success. */
+     * "lock_too_late", "aborted". "" after a success. */
     const char *problem;
     const char *detail;          /* message for people, or "" after a success */
     const char *request_id;      /* id that the server also logs; "" without a response */
@@ -195,6 +194,8 @@ struct kvs_result {
     const char *not_indexed, *not_json; /* always NULL */
     /* Why a condition failed: "missing", "exists", "version" or "where"; or NULL. */
     const char *reason;
+    /* If a transaction has failed because of one operation: 1, and its place, counted from 0. */
+    uint32_t has_operation, operation;
 };
 
 /* Codes of all calls, also returned by the blocking ones:
@@ -260,6 +261,9 @@ enum kvs_op_kind {
      * keeps its deadline unless the operation has one. */
     KVS_OP_MERGE = 6, /* JSON Merge Patch (RFC 7396): {"status":"closed","draft":null} */
     KVS_OP_PATCH = 7, /* JSON Patch (RFC 6902): [{"op":"remove","path":"/draft"}] */
+    /* Changes nothing, but fails a transaction unless its condition holds: if_version, a filter,
+     * KVS_OP_IF_ABSENT or KVS_OP_IF_PRESENT. */
+    KVS_OP_CHECK = 8,
 };
 
 enum kvs_read {
@@ -279,9 +283,10 @@ enum kvs_acks {
 
 #define KVS_TTL_NONE UINT64_MAX
 
-#define KVS_OP_IF_ABSENT 1u /* put: only if the item does not exist */
-#define KVS_OP_AS_PUT    2u /* kvs_item_update: keep nothing of the item */
-#define KVS_OP_BY_ZERO   4u /* add: if `by` is 0, add 0 */
+#define KVS_OP_IF_ABSENT  1u /* put, check: only if the item does not exist */
+#define KVS_OP_AS_PUT     2u /* kvs_item_update: keep nothing of the item */
+#define KVS_OP_BY_ZERO    4u /* add: if `by` is 0, add 0 */
+#define KVS_OP_IF_PRESENT 8u /* check: only if the item exists */
 
 /* What an operation or a query does with JSON values. NULL stands for none. */
 struct kvs_clauses {
@@ -339,8 +344,8 @@ int kvs_item_start(struct kvs_client *c, const char *table, const struct kvs_op 
 
 /* ---- many items ------------------------------------------------------------------------------ */
 
-/* Either all operations take effect or none. They must be in one partition, so use the same
- * partition_key. */
+/* The batch is a transaction on one table: either all operations take effect or none. A get or
+ * delete of a missing item has the result KVS_ENOTFOUND, but does not fail it. */
 #define KVS_BATCH_ALL_OR_NONE 1u
 
 /* Runs operations on one table. They are divided by partition and sent in parallel. Operations on
@@ -519,6 +524,61 @@ typedef int (*kvs_update_fn)(void *arg, const struct kvs_item *item, struct kvs_
  * the codes of kvs_item_run; KVS_EINVAL if `op` has a condition. */
 int kvs_item_update(struct kvs_client *c, const char *table, const struct kvs_op *op,
                     kvs_update_fn change, void *arg, struct kvs_result **ret_result);
+
+/* ---- transactions ---------------------------------------------------------------------------- */
+
+/* An operation of a transaction. */
+struct kvs_step {
+    const char *table;
+    struct kvs_op op;
+};
+
+/* Runs up to 1,000 operations on any tables, in order, and completely or not at all. With only gets
+ * and checks, it reads their items as of one moment, and needs only the role viewer.
+ *
+ * After a success, result->results has one result per operation. That of a get or delete is
+ * KVS_ENOTFOUND if the item is missing, and that of a get may be another error if the item is too
+ * large to be returned. If an operation fails, so does the call, with its code and with
+ * result->operation. After an error with the fate KVS_FATE_APPLIED, only the results are missing.
+ * steps[0].op.idempotency_key and .timeout_ms apply to the whole transaction. */
+int kvs_commit_run(struct kvs_client *c, const struct kvs_step *steps, size_t count,
+                   struct kvs_result **ret_result);
+int kvs_commit_start(struct kvs_client *c, const struct kvs_step *steps, size_t count,
+                     kvs_done_fn done, void *arg) KVS_MUST_CHECK;
+
+struct kvs_tx;
+
+/* Reads and writes with kvs_tx_*. Returns 0 to commit, or any other value to write nothing. */
+typedef int (*kvs_transaction_fn)(void *arg, struct kvs_tx *tx);
+
+/* Calls `function`, and commits its writes completely or not at all. If an item that it has read
+ * has changed meanwhile, it is called again, so it must have no other effects.
+ *
+ * timeout_ms  of each request, and for further runs after the first conflict; 0: the client's
+ * Returns     0; the first error of a kvs_tx_* call; else what the function has returned, with the
+ *             problem "aborted"; KVS_ECONFLICT with "conflict" if its items keep changing; or the
+ *             codes of kvs_commit_run, where result->operation counts its calls that write or
+ *             check. If the fate is KVS_FATE_UNKNOWN, read the data to learn the outcome. */
+int kvs_transaction_run(struct kvs_client *c, kvs_transaction_fn function, void *arg,
+                        uint64_t timeout_ms, struct kvs_result **ret_result);
+
+/* Gets an item, or NULL if it does not exist. It is valid until the function returns. All gets of a
+ * run show the same moment, and the function's own puts and deletes. An item that it has put has no
+ * version yet, and one that it has patched or added to is refused with KVS_EINVAL.
+ *
+ * If this or another kvs_tx_* call fails, the function should return at once. All further ones
+ * fail, too, and the run writes nothing. After a conflict, the function is called again. */
+int kvs_tx_get(struct kvs_tx *tx, const char *table, struct kvs_slice key,
+               const struct kvs_item **ret_item) KVS_MUST_CHECK;
+/* Gets ret_items[count] in one request. The operations are gets with a key, and with a
+ * partition_key if the item has one. */
+int kvs_tx_get_many(struct kvs_tx *tx, const struct kvs_step *gets, size_t count,
+                    const struct kvs_item **ret_items) KVS_MUST_CHECK;
+/* Add a put, or any operation but a get, to the commit. */
+int kvs_tx_put(struct kvs_tx *tx, const char *table, struct kvs_slice key, struct kvs_slice value);
+int kvs_tx_write(struct kvs_tx *tx, const char *table, const struct kvs_op *op);
+/* Why a kvs_tx_* call of this run has failed, or NULL. It is valid until the function returns. */
+const struct kvs_result *kvs_tx_error(const struct kvs_tx *tx);
 
 /* ---- filters, counts and pages --------------------------------------------------------------- */
 

@@ -90,6 +90,9 @@ class error : public std::runtime_error
           problem(text(r.problem)), version(text(r.item.version)), request_id(text(r.request_id)),
           idempotency_key(text(r.idempotency_key)), reason(text(r.reason))
     {
+        if (r.has_operation != 0) {
+            operation = r.operation;
+        }
     }
     error(int rc, const std::string &detail) : std::runtime_error(detail), code(rc)
     {
@@ -99,6 +102,7 @@ class error : public std::runtime_error
     kvs_fate fate = KVS_FATE_NONE;
     std::string problem, version, request_id, idempotency_key;
     std::string reason; // why a condition failed: "missing", "exists", "version" or "where"
+    std::optional<std::size_t> operation; // of a transaction: the one that failed, counted from 0
 };
 
 struct item {
@@ -132,6 +136,7 @@ struct options {
     std::optional<std::chrono::system_clock::time_point> expires_at = {};
     std::string where = {};  // write only if the JSON value matches this filter; see kvs::where
     std::string select = {}; // get and patch return only these members: "$.title,$.author.name"
+    bool if_present = false; // a check holds only if the item exists
 };
 
 // A string, number, bool or nullptr as a JSON literal.
@@ -291,6 +296,7 @@ class operation
         }
         op_.timeout_ms = static_cast<std::uint64_t>(o_.timeout.count());
         op_.flags = (o_.if_absent ? KVS_OP_IF_ABSENT : 0) | (o_.as_put ? KVS_OP_AS_PUT : 0);
+        op_.flags |= o_.if_present ? KVS_OP_IF_PRESENT : 0;
         op_.flags |= op_.kind == KVS_OP_ADD ? KVS_OP_BY_ZERO : 0;
         clauses_.where = given(o_.where);
         clauses_.select = given(o_.select);
@@ -424,6 +430,11 @@ class batch
     batch &add(std::string_view key, std::int64_t by = 1, options o = {})
     {
         return append({KVS_OP_ADD, key, {}, std::move(o), by});
+    }
+    // Changes nothing, but fails a batch with KVS_BATCH_ALL_OR_NONE unless the condition holds.
+    batch &check(std::string_view key, options o)
+    {
+        return append({KVS_OP_CHECK, key, {}, std::move(o)});
     }
 
     // Does not throw. result->results has a result for each operation, in the same order.
@@ -731,6 +742,8 @@ class table
     }
 
   private:
+    friend class step;
+
     // Calls `use` with the query for a range.
     template <typename Use>
     auto with_query(const range &r, Use use) const -> decltype(use(kvs_query{}))
@@ -800,6 +813,238 @@ class table
     std::string within_;                // the partition key of all calls, or empty
 };
 
+// An operation of a transaction, together with the data that it points to.
+class step
+{
+  public:
+    step(const table &t, operation o) : table_(t.name_), operation_(std::move(o.within(t.within_)))
+    {
+    }
+    // A get. For an item with a partition key, pass table.within(partition_key).
+    step(const table &t, std::string_view key) : step(t, operation(KVS_OP_GET, key))
+    {
+    }
+
+    // The result points into this object, and is valid until the object is moved.
+    kvs_step get()
+    {
+        return {table_.c_str(), operation_.get()};
+    }
+    static std::vector<kvs_step> get_all(std::vector<step> &steps)
+    {
+        std::vector<kvs_step> all;
+
+        for (step &s : steps) {
+            all.push_back(s.get());
+        }
+        return all;
+    }
+
+  private:
+    std::string table_;
+    operation operation_;
+};
+
+// The methods are those of kvs::table, with the table as their first argument. A missing item fails
+// a patch or touch, and with it the transaction.
+template <typename Self> class writes
+{
+  public:
+    Self &put(const table &t, std::string_view key, std::string_view value, options o = {})
+    {
+        return append(t, {KVS_OP_PUT, key, value, std::move(o)});
+    }
+    Self &patch(const table &t, std::string_view key, std::string_view patch, options o = {})
+    {
+        return append(t, {kind_of_patch(patch), key, patch, std::move(o)});
+    }
+    Self &erase(const table &t, std::string_view key, options o = {})
+    {
+        return append(t, {KVS_OP_DELETE, key, {}, std::move(o)});
+    }
+    Self &touch(const table &t, std::string_view key, std::chrono::milliseconds ttl, options o = {})
+    {
+        o.ttl = ttl;
+        return append(t, {KVS_OP_TOUCH, key, {}, std::move(o)});
+    }
+    Self &add(const table &t, std::string_view key, std::int64_t by = 1, options o = {})
+    {
+        return append(t, {KVS_OP_ADD, key, {}, std::move(o), by});
+    }
+    // Changes nothing, but fails the transaction unless the condition holds.
+    Self &check(const table &t, std::string_view key, options o)
+    {
+        return append(t, {KVS_OP_CHECK, key, {}, std::move(o)});
+    }
+
+  private:
+    Self &append(const table &t, operation o)
+    {
+        static_cast<Self *>(this)->take(step(t, std::move(o)));
+        return *static_cast<Self *>(this);
+    }
+};
+
+// Up to 1,000 operations on any tables, which take effect completely or not at all.
+class operations : public writes<operations>
+{
+  public:
+    explicit operations(kvs_client *c) : c_(c)
+    {
+    }
+
+    operations &get(const table &t, std::string_view key, options o = {})
+    {
+        take(step(t, operation(KVS_OP_GET, key, {}, std::move(o))));
+        return *this;
+    }
+
+    // result->results has a result for each operation; see kvs_commit_run. If one of them fails,
+    // throws its error. Of the options it uses idempotency_key and timeout.
+    result commit(const options &o = {})
+    {
+        std::vector<kvs_step> all = step::get_all(steps_);
+        kvs_result *raw;
+
+        if (!all.empty()) {
+            all[0].op.idempotency_key =
+                o.idempotency_key.empty() ? nullptr : o.idempotency_key.c_str();
+            all[0].op.timeout_ms = static_cast<std::uint64_t>(o.timeout.count());
+        }
+        (void)kvs_commit_run(c_, all.data(), all.size(), &raw);
+        result r(raw);
+
+        if (!r) {
+            throw error(*r);
+        }
+        return r;
+    }
+
+  private:
+    friend class writes<operations>;
+
+    void take(step s)
+    {
+        steps_.push_back(std::move(s));
+    }
+
+    kvs_client *c_;
+    std::vector<step> steps_;
+};
+
+// What the function of client::transaction reads and writes with; see kvs_tx_get. If one of its
+// methods throws, let the exception pass: that run of the function writes nothing in any case.
+class transaction : public writes<transaction>
+{
+  public:
+    explicit transaction(kvs_tx *tx) : tx_(tx)
+    {
+    }
+    transaction(const transaction &) = delete;
+    transaction &operator=(const transaction &) = delete;
+
+    std::optional<item> get(const table &t, std::string_view key, options o = {})
+    {
+        return get_many({step(t, operation(KVS_OP_GET, key, {}, std::move(o)))})[0];
+    }
+    // Gets several items in one request: get_many({{users, "u1"}, {carts, "u1"}})
+    std::vector<std::optional<item>> get_many(std::vector<step> gets)
+    {
+        const std::vector<kvs_step> all = step::get_all(gets);
+        std::vector<const kvs_item *> got(all.size());
+        std::vector<std::optional<item>> out;
+
+        if (kvs_tx_get_many(tx_, all.data(), all.size(), got.data()) != 0) {
+            throw error(*kvs_tx_error(tx_));
+        }
+        for (const kvs_item *i : got) {
+            out.push_back(i == nullptr ? std::optional<item>() : item_of(*i));
+        }
+        return out;
+    }
+
+  private:
+    friend class writes<transaction>;
+
+    void take(step s)
+    {
+        const kvs_step write = s.get();
+
+        if (kvs_tx_write(tx_, write.table, &write.op) != 0) {
+            throw error(*kvs_tx_error(tx_));
+        }
+    }
+
+    kvs_tx *tx_;
+};
+
+// Calls `function` with a kvs::transaction, commits its writes completely or not at all, and
+// returns its result. If an item that it has read has changed meanwhile, it is called again, so it
+// must have no other effects. If it throws, nothing is written. See kvs_transaction_run.
+template <typename Function>
+auto run_transaction(kvs_client *c, Function function, std::chrono::milliseconds timeout = {})
+{
+    using value = std::decay_t<std::invoke_result_t<Function &, transaction &>>;
+    std::optional<std::conditional_t<std::is_void_v<value>, bool, value>> out;
+    std::exception_ptr thrown; // must not pass through the C library
+    auto run = [&](kvs_tx *raw) noexcept {
+        transaction tx(raw);
+
+        try {
+            if constexpr (std::is_void_v<value>) {
+                function(tx);
+            } else {
+                out.emplace(function(tx));
+            }
+        } catch (...) {
+            thrown = std::current_exception();
+            return 1;
+        }
+        return 0;
+    };
+    const kvs_transaction_fn call = [](void *arg, kvs_tx *raw) {
+        return (*static_cast<decltype(run) *>(arg))(raw);
+    };
+    kvs_result *raw;
+
+    (void)kvs_transaction_run(c, call, &run, static_cast<std::uint64_t>(timeout.count()), &raw);
+    const result r(raw);
+
+    if (r->code == 1) {
+        std::rethrow_exception(thrown);
+    }
+    if (!r) {
+        throw error(*r);
+    }
+    if constexpr (!std::is_void_v<value>) {
+        return std::move(*out);
+    }
+}
+
+// Returns items of any tables as of one moment.
+inline std::vector<std::optional<item>> read_items(kvs_client *c, std::vector<step> gets)
+{
+    const std::vector<kvs_step> all = step::get_all(gets);
+    std::vector<std::optional<item>> out;
+    kvs_result *raw;
+
+    (void)kvs_commit_run(c, all.data(), all.size(), &raw);
+    const result r(raw);
+
+    if (!r) {
+        throw error(*r);
+    }
+    for (std::size_t i = 0; i < r->result_count; i++) {
+        const kvs_result &one = *r->results[i];
+
+        if (one.code != 0 && one.code != KVS_ENOTFOUND) {
+            throw error(one);
+        }
+        out.push_back(one.code != 0 ? std::optional<item>() : item_of(one.item));
+    }
+    return out;
+}
+
 class client
 {
   public:
@@ -825,6 +1070,23 @@ class client
     kvs::table table(std::string name) const
     {
         return {get(), std::move(name), timeout_};
+    }
+
+    // client.transaction([&](kvs::transaction &tx) { .. }); see run_transaction.
+    template <typename Function>
+    auto transaction(Function function, std::chrono::milliseconds timeout = {}) const
+    {
+        return run_transaction(get(), std::move(function), timeout);
+    }
+    // client.operations().add(stock, "tea", -1).put(orders, "o1", "tea").commit()
+    kvs::operations operations() const
+    {
+        return kvs::operations(get());
+    }
+    // Returns items of any tables as of one moment: client.read({{users, "u1"}, {carts, "u1"}})
+    std::vector<std::optional<item>> read(std::vector<step> gets) const
+    {
+        return read_items(get(), std::move(gets));
     }
 
     // json is the body of POST /v1/tables: {"name": "notes"}. An existing table keeps its settings,

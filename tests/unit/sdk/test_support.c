@@ -390,6 +390,8 @@ static void test_path__of_items__is_known(void **state)
                                          "/v1/tables/t/backup",
                                          "/v1/tables/t/indexes/n/items",
                                          "/v1/tables/t/changes",
+                                         "/v1/transactions",
+                                         "/v1/transactions/read",
                                          "/v1/tables/t/procedures/p/run",
                                          "/v1/tables/t/partitions/0/kept",
                                          "/v1/tables/t/partitions/0/log"};

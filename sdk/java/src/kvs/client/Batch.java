@@ -108,6 +108,17 @@ public final class Batch {
     }
 
     /**
+     * Adds a check, which changes nothing, but fails an atomic batch unless its condition holds.
+     *
+     * @param key of the item
+     * @param more ifVersion, ifAbsent, ifPresent, where, partitionKey
+     * @return this batch
+     */
+    public Batch check(String key, Option... more) {
+        return append(new Operation(Kind.CHECK, key, Kind.CHECK.parse(more)));
+    }
+
+    /**
      * Runs all operations.
      *
      * @param more idempotencyKey: one of your own, to be able to repeat a batch whose outcome is
@@ -204,7 +215,7 @@ public final class Batch {
             parts.computeIfAbsent(partition, number -> new ArrayList<>()).add(operation);
         }
         boolean canDivide = layout.seed() != null;
-        boolean onlyReads = operations.stream().allMatch(operation -> operation.kind == Kind.GET);
+        boolean onlyReads = operations.stream().allMatch(Operation::onlyReads);
         if (key == null || onlyReads || recordForm(key, canDivide)) {
             return parts;
         }

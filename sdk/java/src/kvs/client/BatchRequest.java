@@ -43,7 +43,7 @@ final class BatchRequest {
         Query query = new Query().add("acks", table.acks);
         query.add("atomic", form == Form.ATOMIC ? true : null);
         query.add("max_bytes", form == Form.REST ? REST_BYTES_MAX : null);
-        boolean onlyReads = operations.stream().allMatch(operation -> operation.kind == Kind.GET);
+        boolean onlyReads = operations.stream().allMatch(Operation::onlyReads);
         request =
                 new Request("POST", table.path() + (onlyReads ? "/batch/read" : "/batch") + query);
         request.setBody(new Values.Encoded(body.toByteArray(), "application/x-ndjson"));
@@ -77,6 +77,9 @@ final class BatchRequest {
 
     /** Returns the error of the operation that made an atomic batch fail, or null. */
     KvsException cause() {
+        if (Arrays.stream(failures).noneMatch(f -> f != null && f.code().equals("conflict"))) {
+            return null;
+        }
         for (int i = 0; i < operations.size(); i++) {
             if (failures[i] != null && !failures[i].code().equals("conflict")) {
                 boolean isGet = operations.get(i).kind == Kind.GET;
@@ -109,7 +112,7 @@ final class BatchRequest {
         for (int i = operations.size() - 1; i >= 0; i--) {
             Operation one = operations.get(i);
             var item = List.of(ByteBuffer.wrap(one.routingKey()), ByteBuffer.wrap(one.keyBytes));
-            if (one.kind != Kind.GET) {
+            if (!one.onlyReads()) {
                 written.add(item);
             } else if (failures[i] != null && failures[i].status == 413
                     && !written.contains(item)) {

@@ -4,9 +4,11 @@ package kvs.client;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import kvs.client.KvsException.Reason;
@@ -74,6 +76,44 @@ public final class Client implements AutoCloseable {
     public Table table(String name, Option... options) {
         Options given = Options.parse("table", options, Name.TIMEOUT, Name.READ, Name.ACKS);
         return new Table(session, name, given.timeoutOr(session.timeout), given.read, given.acks);
+    }
+
+    /**
+     * Runs a function, and commits its writes completely or not at all. If an item that it has read
+     * has changed meanwhile, it is called again, so it must have no other effects. If it throws,
+     * nothing is written.
+     *
+     * @param <T> the type of the result
+     * @param function reads and writes with its argument; it may return null
+     * @param options timeout: of each request, and for further runs after the first conflict
+     * @return the result of its last run
+     * @throws KvsException CONFLICT if its items keep changing until the timeout
+     */
+    public <T> T transaction(Function<Transaction, T> function, Option... options) {
+        Options given = Options.parse("transaction", options, Name.TIMEOUT);
+        return Transaction.run(session, given.timeoutOr(session.timeout), function);
+    }
+
+    /**
+     * Begins a transaction that is a list of operations, and takes one request: {@code
+     * client.operations().add(stock, "tea", -1).put(orders, "o1", "tea").commit()}.
+     *
+     * @return an empty list
+     */
+    public Operations operations() {
+        return new Operations(session);
+    }
+
+    /**
+     * Reads items of any tables as of one moment.
+     *
+     * @param items from {@link Table#item}
+     * @param options timeout
+     * @return each item, if it exists
+     */
+    public List<Optional<Item>> read(List<ItemName> items, Option... options) {
+        Options given = Options.parse("read", options, Name.TIMEOUT);
+        return new Commit(session, given.timeoutOr(session.timeout), Step.getsOf(items)).read();
     }
 
     /**

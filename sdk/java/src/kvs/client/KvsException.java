@@ -19,8 +19,8 @@ public final class KvsException extends RuntimeException {
          */
         NOT_FOUND(404),
         /**
-         * The item does not meet ifAbsent, ifVersion or where; see {@link KvsException#condition}
-         * and {@link KvsException#version}.
+         * The item does not meet ifAbsent, ifPresent, ifVersion or where; see {@link
+         * KvsException#condition} and {@link KvsException#version}.
          */
         CONDITION_FAILED(412),
         /**
@@ -39,7 +39,10 @@ public final class KvsException extends RuntimeException {
         TOO_LARGE(413),
         /** The server's disk or memory is full. Deletes still work. */
         STORAGE_FULL(507),
-        /** No server could handle the request in time. A write was not applied. */
+        /**
+         * No server could handle the request in time. A write was not applied, unless its outcome
+         * is APPLIED.
+         */
         UNAVAILABLE(0, 421, 429, 502, 503, 504),
         /**
          * The write may or may not have been applied. Repeat the same call with
@@ -93,6 +96,8 @@ public final class KvsException extends RuntimeException {
     public final String version;
     /** Why a condition failed: "missing", "exists", "version" or "where". Otherwise null. */
     public final String condition;
+    /** Of a transaction: the operation that failed, counted from 0. Otherwise null. */
+    public final Integer operation;
     /** The server that was asked last. */
     public final String endpoint;
     /** Identifies the request in the server's log. */
@@ -111,6 +116,7 @@ public final class KvsException extends RuntimeException {
         status = last.status;
         version = last.version();
         condition = status == 412 && last.problem.get("reason") instanceof String why ? why : null;
+        operation = last.operation();
         endpoint = last.endpoint;
         requestId = last.headers.getOrDefault("kvs-request-id", "");
         idempotencyKey = key;
@@ -124,17 +130,18 @@ public final class KvsException extends RuntimeException {
 
     /** For a batch, which has failed because of one of its operations. */
     KvsException(String message, KvsException cause, String key, List<Object> results) {
-        this(Reason.BATCH_FAILED, message, cause, key, results);
+        this(Reason.BATCH_FAILED, message, cause, key, results, null);
     }
 
     /** The same error, for a call with this idempotency key. */
     KvsException(KvsException cause, String key) {
-        this(cause.reason, cause.getMessage(), cause, key, null);
+        this(cause.reason, cause.getMessage(), cause, key, null, cause.operation);
     }
 
-    private KvsException(
-            Reason reason, String message, KvsException cause, String key, List<Object> results) {
+    private KvsException(Reason reason, String message, KvsException cause, String key,
+            List<Object> results, Integer operation) {
         super(message, cause);
+        this.operation = operation;
         this.reason = reason;
         outcome = cause.outcome;
         code = cause.code;
@@ -145,6 +152,12 @@ public final class KvsException extends RuntimeException {
         requestId = cause.requestId;
         idempotencyKey = key;
         this.results = results;
+    }
+
+    /** The same error for the commit of a function, which a program has no way to repeat. */
+    KvsException ofFunction(Integer ownOperation) {
+        String message = getMessage().replace(Reply.REPEAT_ADVICE, "");
+        return new KvsException(reason, message, this, null, null, ownOperation);
     }
 
     /** An error that was found before sending anything. */

@@ -22,7 +22,8 @@ final class Operation {
         PATCH(Name.WHERE, Name.SELECT, Name.IF_VERSION, Name.TTL, Name.PARTITION_KEY),
         DELETE(Name.IF_VERSION, Name.PARTITION_KEY, Name.WHERE),
         TOUCH(Name.TTL, Name.PARTITION_KEY, Name.WHERE),
-        ADD(Name.TTL, Name.PARTITION_KEY, Name.WHERE);
+        ADD(Name.TTL, Name.PARTITION_KEY, Name.WHERE),
+        CHECK(Name.IF_VERSION, Name.IF_ABSENT, Name.IF_PRESENT, Name.WHERE, Name.PARTITION_KEY);
 
         final String text = name().toLowerCase(Locale.ROOT);
         private final Name[] inBatch;
@@ -50,6 +51,7 @@ final class Operation {
     final String key;
     final byte[] keyBytes;
     final Options options;
+    String table; // in a transaction
     Values.Encoded value; // of a put
     Object patch; // see Patch.check
     Long by; // of an add
@@ -86,6 +88,10 @@ final class Operation {
 
     byte[] routingKey() {
         return options.partitionKey == null ? keyBytes : options.partitionKey;
+    }
+
+    boolean onlyReads() {
+        return kind == Kind.GET || kind == Kind.CHECK;
     }
 
     /** Whether the API has this operation only in batches. */
@@ -153,6 +159,8 @@ final class Operation {
         putIfSet(members, "where", options.where);
         putIfSet(members, "select", options.select);
         putIfSet(members, patch instanceof Map ? "merge" : "patch", patch);
+        putIfSet(members, "if_present", options.ifPresent ? true : null);
+        putIfSet(members, "table", table);
         members.values().removeIf(Objects::isNull);
         return members;
     }

@@ -38,6 +38,15 @@ public record Option(String name, Object value) {
     }
 
     /**
+     * Lets a check hold only if the item exists.
+     *
+     * @return the option
+     */
+    public static Option ifPresent() {
+        return Name.IF_PRESENT.of(true);
+    }
+
+    /**
      * Makes {@link Table#update} keep nothing of the item, as {@link Table#put} does.
      *
      * @return the option

@@ -23,6 +23,7 @@ final class Options {
         EXACT("exact"),
         IDEMPOTENCY_KEY("idempotencyKey"),
         IF_ABSENT("ifAbsent"),
+        IF_PRESENT("ifPresent"),
         IF_VERSION("ifVersion"),
         INDEXES("indexes"),
         LIMIT("pageSize"),
@@ -68,6 +69,7 @@ final class Options {
     // Items
     String ttl; // as in the API: "500ms" or "none"
     boolean ifAbsent;
+    boolean ifPresent;
     String ifVersion;
     byte[] partitionKey;
     String idempotencyKey;
@@ -225,6 +227,9 @@ final class Options {
                 break;
             case IF_ABSENT:
                 ifAbsent = true;
+                break;
+            case IF_PRESENT:
+                ifPresent = true;
                 break;
             case IF_VERSION:
                 ifVersion = String.valueOf(given); // null must not make the write unconditional

@@ -11,6 +11,7 @@ import kvs.client.KvsException.Reason;
 
 /** The response to a request or to one operation of a batch, or its absence. */
 final class Reply {
+    static final String REPEAT_ADVICE = ": repeat it with idempotencyKey(e.idempotencyKey)";
     static final String NO_PROBLEM_DOCUMENT = "no_problem_document";
 
     private static final long RETRY_AFTER_MS_MAX = 3_600_000;
@@ -105,7 +106,7 @@ final class Reply {
     String version() {
         String tag = headers.get("etag");
         if (tag == null) {
-            return null;
+            return problem.get("version") instanceof String version ? version : null;
         }
         // Proxies that compress make the tag weak.
         return tag.substring(tag.startsWith("W/") ? 2 : 0).replace("\"", "");
@@ -155,6 +156,11 @@ final class Reply {
         return earlierDoubt || doubt || isAmbiguous() ? Outcome.UNKNOWN : Outcome.NOT_APPLIED;
     }
 
+    /** Returns the operation that has made a transaction fail, or null. */
+    Integer operation() {
+        return problem.get("operation") instanceof Long index ? index.intValue() : null;
+    }
+
     /** Returns the exception to throw if there are no more attempts. */
     KvsException error(String what, Outcome outcome, String idempotencyKey) {
         Reason reason = fatal == null ? Reason.of(status) : fatal;
@@ -163,7 +169,7 @@ final class Reply {
             reason = Reason.OUTCOME_UNKNOWN;
         }
         if (outcome == Outcome.UNKNOWN && status != 410) { // a repetition would get 410 again
-            advice = ". It may have been applied: repeat it with idempotencyKey(e.idempotencyKey)";
+            advice = ". It may have been applied" + REPEAT_ADVICE;
         }
         String message = what + ": " + problem.getOrDefault("detail", code()) + advice;
         return new KvsException(reason, message, outcome, this, idempotencyKey);

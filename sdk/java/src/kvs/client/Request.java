@@ -15,21 +15,23 @@ final class Request {
     static final long LONG_POLL_MS_MAX = 30_000;
 
     private static final Pattern ITEM_PATH = Pattern.compile(
-            "/v1/(?:tables/([^/]+)/(?:items|indexes|batch|backup|changes)\\b|restore\\b)");
+            "/v1/(?:tables/([^/]+)/(?:items|indexes|batch|backup|changes)\\b|restore\\b"
+            + "|transactions\\b)");
     // An item whose key has the segment "." or "..": what precedes the key, the key, and a query.
     private static final Pattern DOT_KEY = Pattern.compile("(/v1/tables/[^/?]+/items/)"
                     + "((?:[^/?]*%(?:2f|5c))?(?:\\.|%2e){1,2}(?:%(?:2f|5c)[^/?]*)?)(?:\\?(.*))?",
             Pattern.CASE_INSENSITIVE);
 
     final String verb;
-    final boolean isWrite;
-    final String table; // null for requests about the cluster, "" if the path does not name it
+    boolean isWrite;
+    String table; // null for requests about the cluster, "" if the path does not name it
     byte[] routingKey; // the partition key; null if any storage server will do
     boolean isKeyed; // it has an idempotency key, or gets one before the first attempt
     String key;
     String name; // what errors call it; null: its verb and path
     boolean isHarmlessTwice; // even without a key
     boolean doubt; // an attempt, or an earlier call with the same key, may have been applied
+    boolean isApplied; // a server has said that an attempt was applied, but not with what result
     String finalCode; // of an error that must not be retried, although it is temporary
     long waitMs; // for long polls: how long the server may wait, before the timeout
     /**
@@ -116,6 +118,9 @@ final class Request {
 
     /** Returns the exception for the reply with which the call has ended. */
     KvsException error(Reply reply) {
+        if (isApplied) {
+            return reply.error(toString(), KvsException.Outcome.APPLIED, key);
+        }
         return reply.error(toString(), isWrite ? reply.outcome(doubt) : null, key);
     }
 

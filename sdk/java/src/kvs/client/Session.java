@@ -9,7 +9,6 @@ import java.security.SecureRandom;
 import java.util.Base64;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
 import kvs.client.ClusterMap.Route;
@@ -30,7 +29,6 @@ final class Session {
     private final Retry.Budget budget;
     private final String keyStem = newKeyStem();
     private final AtomicLong keyNumber = new AtomicLong();
-    private final Set<String> warnedCodes = ConcurrentHashMap.newKeySet();
 
     Session(String endpoints, Options options) {
         map = new ClusterMap(endpoints);
@@ -40,13 +38,6 @@ final class Session {
         token = new Token(options.authorization, options.tokenFile);
         budget = new Retry.Budget(options.retriesPerSecond);
         loader = new MapLoader(map, pool, token, budget);
-    }
-
-    /** Logs a KVS-Warning, once for each code. */
-    private void passOnWarning(String warning) {
-        if (warning != null && warnedCodes.add(warning.split(";", 2)[0])) {
-            LOG.log(Level.WARNING, warning);
-        }
     }
 
     /** Returns the deadline of a call that begins now. */
@@ -167,7 +158,6 @@ final class Session {
         Reply verdict = reply;
         reply.endpoint = server.url;
         loader.observe(reply);
-        passOnWarning(reply.headers.get("kvs-warning"));
         if (reply.isSuccess()) {
             try {
                 verdict = request.parser.apply(reply);
@@ -179,6 +169,7 @@ final class Session {
             reply.status = 421;
         }
         request.doubt |= request.isWrite && (reply.doubt || verdict.isAmbiguous());
+        request.isApplied |= request.isWrite && "applied".equals(reply.problem.get("outcome"));
         return verdict;
     }
 

@@ -81,6 +81,16 @@ public final class Table {
     }
 
     /**
+     * Names an item for {@link Client#read} and {@link Transaction#getMany}.
+     *
+     * @param key of the item
+     * @return its name
+     */
+    public ItemName item(String key) {
+        return new ItemName(this, key);
+    }
+
+    /**
      * Reads an item.
      *
      * @param key of the item
@@ -233,8 +243,8 @@ public final class Table {
     }
 
     /**
-     * Like {@link #batch}, but either all operations take effect or none. The items must have the
-     * same partitionKey.
+     * Like {@link #batch}, but as a transaction on this table: either all operations take effect or
+     * none.
      *
      * @return an empty batch
      */

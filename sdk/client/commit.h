@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The request of a transaction, which commit.c sends and transaction.c builds for a function. */
+#ifndef CLIENT_COMMIT_H
+#define CLIENT_COMMIT_H
+
+#include "client_private.h"
+
+/* The longest reservation that servers allow. */
+#define COMMIT_RESERVE_MS 2000u
+
+struct commit {
+    struct kvs_buf lines;
+    struct kvs_buf only_reads; /* a byte for each operation: whether it is a get or a check */
+    /* Of the first operation, whose leader gets the request. They are borrowed. */
+    const char *table;
+    struct kvs_slice partition_key;
+    uint32_t is_write;
+    uint32_t acks;               /* of the first write */
+    const char *idempotency_key; /* NULL: a new one */
+    const char *reservation;     /* or NULL */
+    uint32_t reserves;           /* its items stay reserved */
+    uint32_t
+        own_from; /* operations before this one are the client's, so errors do not count them */
+    uint64_t timeout_ms;
+};
+
+void commit_init(struct commit *m, uint64_t timeout_ms);
+void commit_fini(struct commit *m);
+/* Appends an operation that op_check has accepted. */
+void commit_add(struct commit *m, const char *table, const struct kvs_op *op);
+void commit_append(struct commit *m, const struct commit *more);
+/* Sends it and waits. The result is never NULL. */
+struct kvs_result *commit_run(struct kvs_client *c, const struct commit *m);
+
+#endif

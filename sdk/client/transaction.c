@@ -1,0 +1,491 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Transactions that are functions; see kvs_transaction_run in kvs/client.h, and "Transactions" in
+ * protocol.md. */
+#include "commit.h"
+
+/* Those of earlier runs and of this one. A transaction has at most half as many. */
+#define ENTRIES_MAX 2000u
+
+/* What the function's own writes have made of an item. */
+enum own { OWN_NOTHING, OWN_KNOWN, OWN_COMPUTED };
+
+enum mark {
+    MARK_ANY = 1,      /* all entries have it */
+    MARK_KNOWN = 2,    /* `item` was read; all such items are of one moment */
+    MARK_USED = 4,     /* the function has seen `item` */
+    MARK_WRITTEN = 8,  /* the function has a write or check for it */
+    MARK_WANTED = 16,  /* the next read gets it */
+    MARK_RESERVED = 32 /* it must be released */
+};
+
+/* An item that this run or an earlier one has used. */
+struct entry {
+    struct entry *next;
+    const char *table;
+    struct kvs_slice key, partition_key; /* the partition key is never empty */
+    uint32_t marks;
+    enum own own;
+    const struct kvs_item *item, *own_item; /* NULL if it does not exist */
+};
+
+struct kvs_tx {
+    struct kvs_client *client;
+    uint64_t timeout_ms;
+    struct kvs_arena arena; /* of the entries */
+    struct entry *entries, **last;
+    uint32_t entry_count;
+    int may_reserve;
+
+    /* The current run. */
+    struct record *memory; /* has its own items, and as parts the results of its reads */
+    struct commit writes;
+    struct kvs_result *error; /* the first failure, or NULL */
+    int has_conflict;
+    char reservation[40]; /* "" if nothing was reserved */
+};
+
+/* ---- entries --------------------------------------------------------------------------------- */
+
+/* Makes the run fail, unless it already has. Returns its code. */
+static int fail(struct kvs_tx *tx, struct kvs_result *take_error)
+{
+    if (tx->error == NULL) {
+        tx->error = take_error;
+    } else {
+        kvs_result_free(take_error);
+    }
+    return tx->error->code;
+}
+
+static struct entry *entry_add(struct kvs_tx *tx, const char *table, struct kvs_slice key,
+                               struct kvs_slice partition_key)
+{
+    struct entry *e = kvs_arena_alloc(&tx->arena, sizeof *e);
+
+    if (e == NULL) {
+        return NULL;
+    }
+    *e = (struct entry){
+        .table = kvs_arena_strdup(&tx->arena, kvs_slice_str(table)),
+        .key = {kvs_arena_strdup(&tx->arena, key), key.len},
+        .partition_key = {kvs_arena_strdup(&tx->arena, partition_key), partition_key.len},
+        .marks = MARK_ANY};
+    if (e->table == NULL || e->key.ptr == NULL || e->partition_key.ptr == NULL) {
+        return NULL;
+    }
+    *tx->last = e;
+    tx->last = &e->next;
+    tx->entry_count++;
+    return e;
+}
+
+/* Checks an operation, and finds or adds its item. Returns NULL if the run has failed. */
+static struct entry *entry_of(struct kvs_tx *tx, const char *table, const struct kvs_op *op)
+{
+    struct kvs_slice partition_key = op->partition_key.ptr != NULL ? op->partition_key : op->key;
+    const struct kvs_result *why = &tx->memory->r;
+    struct entry *e;
+
+    if (tx->error == NULL && op_check(tx->memory, table, op) != 0) {
+        (void)fail(tx, result_refusal(why->code, why->problem, why->detail));
+    }
+    if (tx->error != NULL) {
+        return NULL;
+    }
+    for (e = tx->entries; e != NULL; e = e->next) {
+        if (kvs_slice_eq(e->key, op->key) && kvs_slice_eq(e->partition_key, partition_key) &&
+            strcmp(e->table, table) == 0) {
+            return e;
+        }
+    }
+    if (tx->entry_count == ENTRIES_MAX) {
+        (void)fail(tx, result_refusal(KVS_ETOOBIG, "too_large",
+                                      "a transaction can have at most 1000 operations"));
+        return NULL;
+    }
+    e = entry_add(tx, table, op->key, partition_key);
+    if (e == NULL) {
+        (void)fail(tx, record_no_memory());
+    }
+    return e;
+}
+
+/* Appends a get for each entry with this mark, or a check that it is still as it was read. */
+static void add_marked(const struct kvs_tx *tx, struct commit *m, enum mark mark, uint32_t kind)
+{
+    for (const struct entry *e = tx->entries; e != NULL; e = e->next) {
+        struct kvs_op op = {.kind = kind, .key = e->key};
+
+        if (!kvs_slice_eq(e->key, e->partition_key)) {
+            op.partition_key = e->partition_key;
+        }
+        if (kind == KVS_OP_CHECK) {
+            op.flags = e->item == NULL ? KVS_OP_IF_ABSENT : 0;
+            op.if_version = e->item == NULL ? NULL : e->item->version;
+        }
+        if ((e->marks & mark) != 0) {
+            commit_add(m, e->table, &op);
+        }
+    }
+}
+
+/* Sends only checks, and returns the result. `reservation` may be NULL. */
+static struct kvs_result *check_marked(const struct kvs_tx *tx, enum mark mark,
+                                       const char *reservation, uint64_t timeout_ms)
+{
+    struct kvs_result *r;
+    struct commit m;
+
+    commit_init(&m, timeout_ms);
+    add_marked(tx, &m, mark, KVS_OP_CHECK);
+    m.reservation = reservation;
+    r = commit_run(tx->client, &m);
+    commit_fini(&m);
+    return r;
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+/* Gives the entries with this mark their items, which begin at the result `at`. Returns the first
+ * result that has neither an item nor its absence, or NULL. */
+static const struct kvs_result *learn(struct kvs_tx *tx, enum mark mark, struct kvs_result *take_r,
+                                      size_t at)
+{
+    struct record *rec = (struct record *)(void *)take_r;
+    const struct kvs_result *bad = NULL;
+
+    rec->next = tx->memory->parts;
+    tx->memory->parts = rec;
+    for (struct entry *e = tx->entries; e != NULL; e = e->next) {
+        const struct kvs_result *r = (e->marks & mark) != 0 ? take_r->results[at++] : NULL;
+
+        if (r != NULL && (r->code == 0 || r->code == KVS_ENOTFOUND)) {
+            e->item = r->code == 0 ? &r->item : NULL;
+            e->marks = (e->marks | MARK_KNOWN) & ~(uint32_t)MARK_WANTED;
+        } else if (bad == NULL) {
+            bad = r;
+        }
+    }
+    return bad;
+}
+
+static struct kvs_result *get_all(struct kvs_tx *tx)
+{
+    struct kvs_result *r;
+    struct commit m;
+
+    commit_init(&m, tx->timeout_ms);
+    add_marked(tx, &m, MARK_ANY, KVS_OP_GET);
+    if (tx->may_reserve) {
+        client_new_key(tx->client, tx->reservation);
+        m.reservation = tx->reservation;
+        m.reserves = 1;
+    }
+    r = commit_run(tx->client, &m);
+    commit_fini(&m);
+    if (r->code != 0 || !tx->may_reserve) {
+        tx->reservation[0] = '\0';
+    }
+    return r;
+}
+
+/* Reads the items of earlier runs. */
+static void read_ahead(struct kvs_tx *tx)
+{
+    struct kvs_result *r = get_all(tx);
+
+    if (r->status == 403 && tx->may_reserve) {
+        kvs_result_free(r);
+        tx->may_reserve = 0;
+        r = get_all(tx);
+    }
+    if (r->code == 0) {
+        (void)learn(tx, MARK_ANY, r, 0); /* an item that is needed is asked for again */
+    } else if (r->status == 413 || r->status == 404) {
+        kvs_result_free(r); /* the function may no longer need all of them */
+        tx->entries = NULL;
+        tx->last = &tx->entries;
+        tx->entry_count = 0;
+    } else {
+        (void)fail(tx, r);
+    }
+    for (struct entry *e = tx->entries; e != NULL && tx->reservation[0] != '\0'; e = e->next) {
+        e->marks |= MARK_RESERVED;
+    }
+}
+
+/* Gets the wanted items, and checks all that were read before. */
+static int fetch(struct kvs_tx *tx)
+{
+    const struct kvs_result *bad;
+    struct kvs_result *r;
+    struct commit m;
+    size_t check_count;
+
+    commit_init(&m, tx->timeout_ms);
+    add_marked(tx, &m, MARK_KNOWN, KVS_OP_CHECK);
+    check_count = m.only_reads.len;
+    add_marked(tx, &m, MARK_WANTED, KVS_OP_GET);
+    r = commit_run(tx->client, &m);
+    commit_fini(&m);
+    if (r->code == KVS_EPRECONDITION) {
+        kvs_result_free(r);
+        tx->has_conflict = 1;
+        return fail(tx, result_refusal(KVS_ECONFLICT, "conflict",
+                                       "an item has changed, so the function runs again"));
+    }
+    if (r->code != 0) {
+        r->has_operation = 0;
+        return fail(tx, r);
+    }
+    bad = learn(tx, MARK_WANTED, r, check_count);
+    return bad == NULL ? 0 : fail(tx, result_refusal(bad->code, bad->problem, bad->detail));
+}
+
+/* Why the function cannot get this item, or NULL. */
+static const char *wrong_with_get(const struct entry *e, const struct kvs_op *op)
+{
+    if (op->kind != KVS_OP_GET || op->if_version != NULL || op->flags != 0 || op->clauses != NULL) {
+        return "a function gets whole items, without a condition";
+    }
+    if (e->own == OWN_COMPUTED) {
+        return "the result of a patch or add is known only after the commit. Get the item first, "
+               "and put its new value";
+    }
+    return NULL;
+}
+
+int kvs_tx_get_many(struct kvs_tx *tx, const struct kvs_step *gets, size_t count,
+                    const struct kvs_item **ret_items)
+{
+    int must_fetch = 0;
+
+    for (size_t i = 0; i < count && tx->error == NULL; i++) {
+        struct entry *e = entry_of(tx, gets[i].table, &gets[i].op);
+        const char *wrong = e == NULL ? NULL : wrong_with_get(e, &gets[i].op);
+
+        if (wrong != NULL) {
+            return fail(tx, result_refusal(KVS_EINVAL, "malformed", wrong));
+        }
+        if (e != NULL && e->own == OWN_NOTHING) {
+            e->marks |= MARK_USED | ((e->marks & MARK_KNOWN) == 0 ? MARK_WANTED : 0);
+            must_fetch |= (e->marks & MARK_WANTED) != 0;
+        }
+    }
+    if (tx->error == NULL && must_fetch) {
+        (void)fetch(tx); /* it sets tx->error */
+    }
+    for (size_t i = 0; i < count && tx->error == NULL; i++) {
+        const struct entry *e = entry_of(tx, gets[i].table, &gets[i].op);
+
+        if (e != NULL) {
+            ret_items[i] = e->own == OWN_KNOWN ? e->own_item : e->item;
+        }
+    }
+    return tx->error == NULL ? 0 : tx->error->code;
+}
+
+int kvs_tx_get(struct kvs_tx *tx, const char *table, struct kvs_slice key,
+               const struct kvs_item **ret_item)
+{
+    const struct kvs_step get = {table, {.kind = KVS_OP_GET, .key = key}};
+
+    return kvs_tx_get_many(tx, &get, 1, ret_item);
+}
+
+/* ---- writing --------------------------------------------------------------------------------- */
+
+/* Returns NULL if out of memory. */
+static const struct kvs_item *item_of_put(struct record *memory, const struct entry *e,
+                                          const struct kvs_op *put)
+{
+    struct kvs_item *item = kvs_arena_alloc(&memory->arena, sizeof *item);
+
+    if (item == NULL) {
+        return NULL;
+    }
+    *item = (struct kvs_item){.key = e->key,
+                              .partition_key = e->partition_key,
+                              .value = put->value.ptr == NULL ? kvs_slice("", 0) : put->value,
+                              .content_type = "application/octet-stream"};
+    if (put->content_type != NULL) {
+        item->content_type = record_text(memory, kvs_slice_str(put->content_type));
+    }
+    return record_keep(memory, &item->value) == 0 ? item : NULL;
+}
+
+int kvs_tx_write(struct kvs_tx *tx, const char *table, const struct kvs_op *op)
+{
+    struct entry *e = entry_of(tx, table, op);
+    struct kvs_op kept = *op;
+
+    if (e == NULL) {
+        return tx->error->code;
+    }
+    if (op->kind == KVS_OP_GET) {
+        return fail(tx, result_refusal(KVS_EINVAL, "malformed", "a get needs kvs_tx_get"));
+    }
+    kept.key = e->key; /* the commit borrows these */
+    kept.partition_key = op->partition_key.ptr == NULL ? op->partition_key : e->partition_key;
+    commit_add(&tx->writes, e->table, &kept);
+    e->marks |= MARK_WRITTEN;
+    if (op->kind == KVS_OP_PUT) {
+        e->own = OWN_KNOWN;
+        e->own_item = item_of_put(tx->memory, e, op);
+        return e->own_item == NULL ? fail(tx, record_no_memory()) : 0;
+    }
+    if (op->kind == KVS_OP_DELETE) {
+        e->own = OWN_KNOWN;
+        e->own_item = NULL;
+    } else if (op->kind == KVS_OP_ADD || op_is_patch(op)) {
+        e->own = OWN_COMPUTED;
+    }
+    return 0;
+}
+
+int kvs_tx_put(struct kvs_tx *tx, const char *table, struct kvs_slice key, struct kvs_slice value)
+{
+    return kvs_tx_write(tx, table,
+                        &(struct kvs_op){.kind = KVS_OP_PUT, .key = key, .value = value});
+}
+
+const struct kvs_result *kvs_tx_error(const struct kvs_tx *tx)
+{
+    return tx->error;
+}
+
+/* ---- committing ------------------------------------------------------------------------------ */
+
+/* Returns the error that ends the call, or sets has_conflict if it may be due to an outdated
+ * read. */
+static struct kvs_result *judge(struct kvs_tx *tx, struct kvs_result *take_error,
+                                uint32_t check_count)
+{
+    struct kvs_result *checked;
+
+    if (!take_error->has_operation || take_error->fate == KVS_FATE_UNKNOWN) {
+        return take_error;
+    }
+    if (take_error->operation < check_count) {
+        take_error->has_operation = 0;
+        tx->has_conflict = take_error->code == KVS_EPRECONDITION;
+        return take_error;
+    }
+    take_error->operation -= check_count;
+    /* Of several failures, a server reports any one. */
+    checked = check_marked(tx, MARK_USED, NULL, tx->timeout_ms);
+    tx->has_conflict = checked->code == KVS_EPRECONDITION;
+    kvs_result_free(checked->code == 0 ? checked : take_error);
+    return checked->code == 0 ? take_error : checked;
+}
+
+static struct kvs_result *commit(struct kvs_tx *tx)
+{
+    struct kvs_result *r;
+    struct commit m;
+
+    commit_init(&m, tx->timeout_ms);
+    if (tx->writes.table != NULL) { /* otherwise the last read has checked all others */
+        add_marked(tx, &m, MARK_USED, KVS_OP_CHECK);
+        m.own_from = (uint32_t)m.only_reads.len;
+        commit_append(&m, &tx->writes);
+    }
+    m.reservation = tx->reservation[0] == '\0' ? NULL : tx->reservation;
+    r = commit_run(tx->client, &m);
+    commit_fini(&m);
+    if (r == record_no_memory()) {
+        return r;
+    }
+    r->idempotency_key = ""; /* a program has no way to repeat this commit */
+    if (r->code != 0 && r->fate != KVS_FATE_APPLIED) {
+        return judge(tx, r, m.own_from);
+    }
+    r->code = 0;
+    r->problem = r->detail = "";
+    r->results = NULL;
+    r->result_count = 0;
+    for (struct entry *e = tx->entries; e != NULL && m.table != NULL; e = e->next) {
+        if ((e->marks & (MARK_USED | MARK_WRITTEN)) != 0) {
+            e->marks &= ~(uint32_t)MARK_RESERVED;
+        }
+    }
+    return r;
+}
+
+/* Releases what is left of the reservation. If that fails, it ends by itself. */
+static void run_end(struct kvs_tx *tx)
+{
+    if (tx->reservation[0] != '\0') {
+        uint64_t ms = tx->timeout_ms < COMMIT_RESERVE_MS ? tx->timeout_ms : COMMIT_RESERVE_MS;
+
+        kvs_result_free(check_marked(tx, MARK_RESERVED, tx->reservation, ms));
+    }
+    for (struct entry *e = tx->entries; e != NULL; e = e->next) {
+        e->marks = MARK_ANY;
+        e->own = OWN_NOTHING;
+        e->item = e->own_item = NULL;
+    }
+    commit_fini(&tx->writes);
+    kvs_result_free(&tx->memory->r);
+    tx->reservation[0] = '\0';
+    tx->error = NULL;
+}
+
+static struct kvs_result *run_once(struct kvs_tx *tx, kvs_transaction_fn function, void *arg)
+{
+    struct kvs_result *r;
+    int rc = 0;
+
+    tx->has_conflict = 0;
+    tx->memory = record_new();
+    if (tx->memory == NULL) {
+        return record_no_memory();
+    }
+    commit_init(&tx->writes, 0);
+    if (tx->entries != NULL) {
+        read_ahead(tx);
+    }
+    if (tx->error == NULL) {
+        rc = function(arg, tx);
+    }
+    if (tx->error != NULL) {
+        r = tx->error;
+    } else if (rc != 0) {
+        r = result_refusal(rc, "aborted", "the function has ended the transaction");
+    } else {
+        r = commit(tx);
+    }
+    run_end(tx);
+    return r;
+}
+
+int kvs_transaction_run(struct kvs_client *c, kvs_transaction_fn function, void *arg,
+                        uint64_t timeout_ms, struct kvs_result **ret_result)
+{
+    struct kvs_tx tx = {
+        .client = c, .timeout_ms = client_timeout_ms(c, timeout_ms), .may_reserve = 1};
+    struct kvs_result *r;
+    uint64_t give_up_ms;
+    int rc;
+
+    kvs_arena_init(&tx.arena, &client_heap, NULL, 0);
+    tx.last = &tx.entries;
+    r = run_once(&tx, function, arg);
+    give_up_ms = wire_now_ms() + tx.timeout_ms;
+    while (tx.has_conflict && wire_now_ms() < give_up_ms) {
+        kvs_result_free(r);
+        r = run_once(&tx, function, arg);
+    }
+    if (tx.has_conflict) {
+        kvs_result_free(r);
+        r = result_refusal(KVS_ECONFLICT, "conflict",
+                           "others kept changing the items of the transaction until the timeout. "
+                           "A function is protected from them for 2 s, if it uses the same items "
+                           "in each run");
+    }
+    kvs_arena_fini(&tx.arena);
+    rc = r->code;
+    result_hand_over(r, ret_result);
+    return rc;
+}

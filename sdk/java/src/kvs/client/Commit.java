@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: MIT
+package kvs.client;
+
+import java.io.ByteArrayOutputStream;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import kvs.client.Operation.Kind;
+import kvs.client.Values.Query;
+
+/** The request of a transaction, which goes to the leader of its first item. */
+final class Commit {
+    /** The longest reservation that servers allow. */
+    static final long RESERVE_MS = 2000;
+
+    String key; // the idempotency key; null: a new one
+    String reservation;
+    boolean reserves; // its items stay reserved
+
+    private final Session session;
+    private final long timeout;
+    private final List<Step> steps;
+
+    Commit(Session session, long timeout, List<Step> steps) {
+        this.session = session;
+        this.timeout = timeout;
+        this.steps = steps;
+    }
+
+    /** Like {@link #send}, but returns only the items of gets, or throws if one has none. */
+    List<Optional<Item>> read() {
+        List<Optional<Item>> items = new ArrayList<>();
+        for (Object result : send()) {
+            if (result instanceof KvsException error) {
+                throw error;
+            }
+            if (result instanceof Optional<?> item) {
+                items.add(item.map(Item.class ::cast));
+            }
+        }
+        return items;
+    }
+
+    /** Returns the results of the operations. */
+    List<Object> send() {
+        List<Object> results = new ArrayList<>();
+        if (steps.isEmpty()) {
+            return results;
+        }
+        Request request = request();
+        request.parser = reply -> parse(reply, results);
+        Reply reply = session.call(request, timeout);
+        if (reply.isSuccess()) {
+            return results;
+        }
+        Integer failed = reply.operation();
+        if (failed != null && failed >= 0 && failed < steps.size()) {
+            request.name += ": " + steps.get(failed);
+        }
+        throw request.error(reply);
+    }
+
+    private Request request() {
+        Step write =
+                steps.stream().filter(s -> !s.operation().onlyReads()).findFirst().orElse(null);
+        Query query = new Query().add("acks", write == null ? null : write.table().acks);
+        query.add("reservation", reservation).add("reserve", reserves ? RESERVE_MS + "ms" : null);
+        boolean isRead = write == null && reservation == null;
+        Request request = new Request("POST", "/v1/transactions" + (isRead ? "/read" : query));
+        ByteArrayOutputStream body = new ByteArrayOutputStream();
+        steps.forEach(step -> body.writeBytes(step.operation().line()));
+        request.setBody(new Values.Encoded(body.toByteArray(), "application/x-ndjson"));
+        request.name = "transaction";
+        request.table = steps.get(0).table().name;
+        request.routingKey = steps.get(0).operation().routingKey();
+        request.isWrite = write != null;
+        if (write != null) {
+            request.useKey(key);
+        }
+        return request;
+    }
+
+    private Reply parse(Reply reply, List<Object> results) {
+        List<String> lines = reply.text().lines().toList();
+        if (lines.size() != steps.size()) {
+            throw new IllegalArgumentException(
+                    lines.size() + " results for " + steps.size() + " operations");
+        }
+        results.clear();
+        for (int i = 0; i < lines.size(); i++) {
+            results.add(resultOf(steps.get(i), Json.object(Json.read(lines.get(i))), reply));
+        }
+        return reply;
+    }
+
+    private static Object resultOf(Step step, Map<String, Object> line, Reply reply) {
+        long status = (Long) line.get("status");
+        if (status < 400) {
+            return step.operation().parseSuccess(line);
+        }
+        if (status == 404) {
+            return step.operation().kind == Kind.GET ? Optional.empty() : Boolean.FALSE;
+        }
+        return Reply.fromFailedLine(line, reply).error(step.toString(), null, null);
+    }
+}

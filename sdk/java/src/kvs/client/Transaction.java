@@ -1,0 +1,276 @@
+// SPDX-License-Identifier: MIT
+package kvs.client;
+
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Function;
+import kvs.client.KvsException.Outcome;
+import kvs.client.KvsException.Reason;
+import kvs.client.Operation.Kind;
+import kvs.client.Options.Name;
+
+/**
+ * What the function of {@link Client#transaction} reads and writes with, during one run. Writes are
+ * sent when the function has returned, so they have no results. Not thread-safe.
+ */
+public final class Transaction extends Writes<Transaction> {
+    // See "Transactions" in sdk/client/protocol.md. The keys of the maps come from Step.name.
+    private final Session session;
+    private final long timeout;
+    // A get for each item that this run or an earlier one has used.
+    private final Map<Object, Step> named = new LinkedHashMap<>();
+    // These items are of one moment. The function has seen those in `used`.
+    private final Map<Object, Optional<Item>> known = new LinkedHashMap<>();
+    private final Set<Object> used = new LinkedHashSet<>();
+    private final List<Step> writes = new ArrayList<>();
+    private final Map<Object, Step> lastChanges = new HashMap<>();
+    private final Set<Object> reserved = new LinkedHashSet<>();
+    private String reservation;
+    private boolean hasConflict;
+    private boolean isOver;
+
+    private Transaction(Session session, long timeout) {
+        this.session = session;
+        this.timeout = timeout;
+    }
+
+    /**
+     * Reads an item. All gets of a run show the same moment, and the function's own puts and
+     * deletes. An item that it has put has no version yet, and one that it has patched or added to
+     * is refused.
+     *
+     * @param table of the item
+     * @param key of the item
+     * @param more partitionKey
+     * @return the item, if it exists
+     */
+    public Optional<Item> get(Table table, String key, Option... more) {
+        Options options = Options.parse("get", more, Name.PARTITION_KEY);
+        return getAll(List.of(new Step(table, new Operation(Kind.GET, key, options)))).get(0);
+    }
+
+    /**
+     * Reads several items in one request.
+     *
+     * @param items from {@link Table#item}
+     * @return what {@link #get} returns for each
+     */
+    public List<Optional<Item>> getMany(List<ItemName> items) {
+        return getAll(Step.getsOf(items));
+    }
+
+    @Override
+    Transaction append(Step step) {
+        note(step);
+        writes.add(step);
+        if (step.operation().kind != Kind.CHECK && step.operation().kind != Kind.TOUCH) {
+            lastChanges.put(step.name(), step);
+        }
+        return this;
+    }
+
+    static <T> T run(Session session, long timeout, Function<Transaction, T> function) {
+        List<Step> earlier = List.of();
+        boolean mayReserve = true;
+        long giveUpAt = Long.MAX_VALUE;
+        while (Clock.now() < giveUpAt) {
+            Transaction run = new Transaction(session, timeout);
+            mayReserve = run.readAhead(earlier, mayReserve);
+            try {
+                T result = run.execute(function);
+                if (!run.hasConflict) {
+                    return result;
+                }
+            } catch (RuntimeException e) {
+                if (!run.hasConflict) {
+                    throw e;
+                }
+            } finally {
+                run.release();
+            }
+            earlier = List.copyOf(run.named.values());
+            giveUpAt = Math.min(giveUpAt, Session.deadline(timeout));
+        }
+        throw conflict("others kept changing its items until the timeout. A function is protected "
+                + "from them for 2 s, if it uses the same items in each run");
+    }
+
+    private <T> T execute(Function<Transaction, T> function) {
+        T result;
+        try {
+            result = function.apply(this);
+        } finally {
+            isOver = true;
+        }
+        // The function may have caught a conflict. Without writes, its last read has checked all.
+        if (!hasConflict && !writes.isEmpty()) {
+            commit();
+        }
+        return result;
+    }
+
+    private void note(Step step) {
+        if (isOver) {
+            throw KvsException.invalid("the function of this transaction has ended");
+        }
+        named.computeIfAbsent(step.name(), name -> step.withKind(Kind.GET));
+    }
+
+    /** Reads the items of earlier runs. Returns whether the client may reserve. */
+    private boolean readAhead(List<Step> gets, boolean mayReserve) {
+        Commit read = new Commit(session, timeout, gets);
+        read.reserves = mayReserve && !gets.isEmpty();
+        read.reservation = read.reserves ? UUID.randomUUID().toString() : null;
+        List<Object> results;
+        try {
+            results = read.send();
+        } catch (KvsException e) {
+            if (e.status == 403 && mayReserve) {
+                return readAhead(gets, false);
+            }
+            if (e.status == 413 || e.status == 404) {
+                return mayReserve; // the function may no longer need all of them
+            }
+            throw e;
+        }
+        reservation = read.reservation;
+        for (int i = 0; i < gets.size(); i++) {
+            note(gets.get(i));
+            if (results.get(i) instanceof Optional<?> item) {
+                known.put(gets.get(i).name(), item.map(Item.class ::cast));
+            }
+        }
+        if (read.reserves) {
+            reserved.addAll(named.keySet());
+        }
+        return mayReserve;
+    }
+
+    private List<Optional<Item>> getAll(List<Step> gets) {
+        gets.forEach(this::note);
+        List<Object> names = gets.stream().map(Step::name).toList();
+        List<Object> others = names.stream().filter(n -> !lastChanges.containsKey(n)).toList();
+        fetch(others.stream().filter(name -> !known.containsKey(name)).distinct().toList());
+        used.addAll(others);
+        return names.stream().map(this::itemOf).toList();
+    }
+
+    private void fetch(List<Object> names) {
+        if (names.isEmpty()) {
+            return;
+        }
+        List<Step> steps = checks(known.keySet());
+        names.forEach(name -> steps.add(named.get(name)));
+        List<Optional<Item>> items;
+        try {
+            items = new Commit(session, timeout, steps).read();
+        } catch (KvsException e) {
+            if (e.reason != Reason.CONDITION_FAILED) {
+                throw e;
+            }
+            hasConflict = true;
+            throw conflict("an item has changed, so the function runs again");
+        }
+        for (int i = 0; i < names.size(); i++) {
+            known.put(names.get(i), items.get(i));
+        }
+    }
+
+    private Optional<Item> itemOf(Object name) {
+        Step write = lastChanges.get(name);
+        if (write == null) {
+            return known.get(name);
+        }
+        Operation put = write.operation();
+        if (put.kind == Kind.DELETE) {
+            return Optional.empty();
+        }
+        if (put.kind != Kind.PUT) {
+            throw KvsException.invalid("transaction: the result of the " + write + " is known only "
+                    + "after the commit. Get the item first, and put its new value");
+        }
+        return Optional.of(new Item(put.key, Values.keyOf(put.routingKey()), put.value.data(),
+                put.value.contentType(), "", null, Map.of()));
+    }
+
+    /** Commits, or sets hasConflict, or throws the error that ends the call. */
+    private void commit() {
+        List<Step> steps = checks(used);
+        steps.addAll(writes);
+        Commit commit = new Commit(session, timeout, steps);
+        commit.reservation = reservation;
+        try {
+            commit.send();
+        } catch (KvsException e) {
+            if (e.outcome != Outcome.APPLIED) {
+                judge(e);
+                return;
+            }
+        }
+        steps.forEach(step -> reserved.remove(step.name()));
+    }
+
+    /** Throws the error of a commit, unless it may be due to an outdated read. */
+    private void judge(KvsException error) {
+        if (error.operation == null || error.outcome == Outcome.UNKNOWN) {
+            throw error.ofFunction(null);
+        }
+        if (error.operation < used.size()) {
+            if (error.status != 412) {
+                throw error.ofFunction(null);
+            }
+        } else if (readsHold()) { // of several failures, a server reports any one
+            throw error.ofFunction(error.operation - used.size());
+        }
+        hasConflict = true;
+    }
+
+    private boolean readsHold() {
+        try {
+            new Commit(session, timeout, checks(used)).send();
+            return true;
+        } catch (KvsException e) {
+            if (e.reason != Reason.CONDITION_FAILED) {
+                throw e;
+            }
+            return false;
+        }
+    }
+
+    /** Ends what is left of the reservation. */
+    private void release() {
+        List<Step> checks = new ArrayList<>();
+        reserved.forEach(
+                name -> checks.add(named.get(name).withKind(Kind.CHECK, Option.ifPresent())));
+        Commit release = new Commit(session, Math.min(timeout, Commit.RESERVE_MS), checks);
+        release.reservation = reservation;
+        try {
+            release.send();
+        } catch (KvsException e) {
+            // A failed check releases them, too. After another error, they are released in 2 s.
+        }
+    }
+
+    private List<Step> checks(Collection<Object> names) {
+        List<Step> checks = new ArrayList<>();
+        for (Object name : names) {
+            Optional<String> version = known.get(name).map(Item::version);
+            Option condition = version.map(Option::ifVersion).orElse(Option.ifAbsent());
+            checks.add(named.get(name).withKind(Kind.CHECK, condition));
+        }
+        return checks;
+    }
+
+    private static KvsException conflict(String detail) {
+        String message = "transaction: " + detail;
+        return new KvsException(Reason.CONFLICT, message, "conflict", Outcome.NOT_APPLIED);
+    }
+}
