@@ -375,9 +375,13 @@ static struct kvs_result *judge(struct kvs_tx *tx, struct kvs_result *take_error
     take_error->operation -= check_count;
     /* Of several failures, a server reports any one. */
     checked = check_marked(tx, MARK_USED, NULL, tx->timeout_ms);
+    if (checked->code == 0) {
+        kvs_result_free(checked);
+        return take_error;
+    }
+    kvs_result_free(take_error);
     tx->has_conflict = checked->code == KVS_EPRECONDITION;
-    kvs_result_free(checked->code == 0 ? checked : take_error);
-    return checked->code == 0 ? take_error : checked;
+    return checked;
 }
 
 static struct kvs_result *commit(struct kvs_tx *tx)
