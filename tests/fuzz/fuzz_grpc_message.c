@@ -35,16 +35,20 @@ static void check_json(struct kvs_slice text)
           "the body of a request is not JSON");
 }
 
-/* Whether Documents/Write refuses this message before it makes a body. */
+/* Whether documents.c refuses this message before it makes a body. */
 static int has_invalid_json(const ProtobufCMessage *m, struct kvs_arena *arena)
 {
-    const Kvs__V1__WriteRequest *write = (const void *)m;
+    const ProtobufCFieldDescriptor *list = field_named(m->descriptor, kvs_slice_str("operations"));
+    const ProtobufCMessage *const *operations;
+    size_t count;
 
-    if (m->descriptor != &kvs__v1__write_request__descriptor) {
+    if (list == NULL || list->descriptor != &kvs__v1__document_operation__descriptor) {
         return 0;
     }
-    for (size_t i = 0; i < write->n_operations; i++) {
-        const ProtobufCMessage *operation = &write->operations[i]->base;
+    memcpy(&count, (const char *)m + list->quantifier_offset, sizeof count);
+    memcpy((void *)&operations, (const char *)m + list->offset, sizeof operations);
+    for (size_t i = 0; i < count; i++) {
+        const ProtobufCMessage *operation = operations[i];
 
         for (unsigned k = 0; k < operation->descriptor->n_fields; k++) {
             const ProtobufCFieldDescriptor *f = &operation->descriptor->fields[k];

@@ -6,7 +6,8 @@ endif()
 # Generates the structures and descriptors of the public services, which transcode.c uses, and the
 # descriptions of all services for server reflection. Warnings are disabled for generated sources.
 set(proto_dir ${PROJECT_SOURCE_DIR}/sdk/proto)
-set(described kvs/v1/items.proto kvs/v1/documents.proto kvs/v1/tables.proto kvs/v1/cluster.proto)
+set(described kvs/v1/items.proto kvs/v1/documents.proto kvs/v1/transactions.proto
+  kvs/v1/tables.proto kvs/v1/cluster.proto)
 set(protos ${described} kvs/v1/peer.proto grpc/health/v1/health.proto
   grpc/reflection/v1/reflection.proto grpc/reflection/v1alpha/reflection.proto)
 list(TRANSFORM protos PREPEND ${proto_dir}/ OUTPUT_VARIABLE proto_files)

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * The service Documents; see documents.proto. It follows the rules of service.c, but refuses a
- * request of which some part would be lost on its way to the host: a field that this server does
+ * The services Documents and Transactions; see their .proto files. They follow the rules of
+ * service.c, but refuse a request of which some part would be lost on its way to the host: a field that this server does
  * not know, a bound that the chosen method lacks, or a text that is not one JSON value. */
 #include <inttypes.h>
 
 #include "grpc_private.h"
 #include "kvs/v1/documents.pb-c.h"
+#include "kvs/v1/transactions.pb-c.h"
 
 /* Each check returns 1 after it has put its refusal into `req`. */
 
@@ -110,15 +111,11 @@ void documents_read_serve(struct stream *st)
     request_make(st, st->rpc->method);
 }
 
-void documents_write_serve(struct stream *st)
+static void operations_serve(struct stream *st, Kvs__V1__DocumentOperation *const *operations,
+                             size_t count)
 {
-    const Kvs__V1__WriteRequest *write = unpacked(st);
-
-    if (write == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < write->n_operations; i++) {
-        const ProtobufCMessage *operation = &write->operations[i]->base;
+    for (size_t i = 0; i < count; i++) {
+        const ProtobufCMessage *operation = &operations[i]->base;
 
         if (has_unknown_field(&st->req, operation) || has_invalid_json(&st->req, operation, i)) {
             stream_end_problem(st);
@@ -126,4 +123,31 @@ void documents_write_serve(struct stream *st)
         }
     }
     request_make(st, st->rpc->method);
+}
+
+void documents_write_serve(struct stream *st)
+{
+    const Kvs__V1__WriteRequest *write = unpacked(st);
+
+    if (write != NULL) {
+        operations_serve(st, write->operations, write->n_operations);
+    }
+}
+
+void transactions_commit_serve(struct stream *st)
+{
+    const Kvs__V1__CommitRequest *commit = unpacked(st);
+
+    if (commit != NULL) {
+        operations_serve(st, commit->operations, commit->n_operations);
+    }
+}
+
+void transactions_read_serve(struct stream *st)
+{
+    const Kvs__V1__ConsistentReadRequest *read = unpacked(st);
+
+    if (read != NULL) {
+        operations_serve(st, read->operations, read->n_operations);
+    }
 }

@@ -516,6 +516,8 @@ param_fn field_param, page_param, watch_param, changes_param;
 void documents_page_serve(struct stream *st);
 void documents_read_serve(struct stream *st);
 void documents_write_serve(struct stream *st);
+void transactions_commit_serve(struct stream *st);
+void transactions_read_serve(struct stream *st);
 
 /* ---- pipeline.c ------------------------------------------------------------------------------ */
 

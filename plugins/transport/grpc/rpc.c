@@ -12,6 +12,7 @@
 #include "kvs/v1/documents.pb-c.h"
 #include "kvs/v1/items.pb-c.h"
 #include "kvs/v1/tables.pb-c.h"
+#include "kvs/v1/transactions.pb-c.h"
 
 #define KEYED_SIZE_MAX (64u << 10) /* maximum size of a request that has only keys and conditions */
 #define VALUE_SIZE_MAX (KVS_VALUE_SIZE_MAX + KEYED_SIZE_MAX)
@@ -112,5 +113,11 @@ const struct rpc RPCS[] = {
     {DOCUMENTS("/kvs.v1.Documents/Write", write_request, document_results, BATCH_SIZE_MAX,
                documents_write_serve),
      .method = "items.batch", .body = "operations", .list = "results"},
+    {DOCUMENTS("/kvs.v1.Transactions/Commit", commit_request, transaction_results, BATCH_SIZE_MAX,
+               transactions_commit_serve),
+     .method = "transactions.commit", .body = "operations", .list = "results"},
+    {DOCUMENTS("/kvs.v1.Transactions/Read", consistent_read_request, transaction_results,
+               BATCH_SIZE_MAX, transactions_read_serve),
+     .method = "transactions.read", .body = "operations", .list = "results"},
     {.path = NULL},
 };

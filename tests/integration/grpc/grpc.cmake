@@ -3,7 +3,8 @@
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest
     AND TARGET transport-grpc)
   kvs_scripts(python.sh node.sh reasons.sh rights.sh status.sh stop.sh LABELS short)
-  kvs_pytest(calls test_services.py test_abuse.py test_calls.py test_documents.py LABELS short)
+  kvs_pytest(calls test_services.py test_abuse.py test_calls.py test_documents.py
+    test_transactions.py LABELS short)
   if(TARGET service-backup)
     kvs_scripts(table_settings.sh LABELS short)
   endif()

@@ -15,8 +15,8 @@ c = Client(target, descriptors)
 ROLES = ['none', 'viewer', 'writer', 'operator', 'admin', 'peer']
 NEEDS = {'kvs.v1.' + method: role for role, methods in {
     'viewer': 'Documents/Page Documents/Read Items/Get Items/List Items/Query Items/Changes Items/ReadProcedure Tables/List Tables/Get Tables/Partitions '
-              'Cluster/Get Cluster/Nodes Cluster/Quorum Cluster/Configuration Cluster/Watch',
-    'writer': 'Documents/Write Items/Put Items/Delete Items/Batch Items/Pipeline Items/RunProcedure',
+              'Transactions/Read Cluster/Get Cluster/Nodes Cluster/Quorum Cluster/Configuration Cluster/Watch',
+    'writer': 'Documents/Write Items/Put Items/Delete Items/Batch Items/Pipeline Items/RunProcedure Transactions/Commit',
     'operator': 'Tables/Alter Tables/Drop Tables/Create',
     'peer': 'Peer/Call Peer/Calls',
 }.items() for method in methods.split()}
@@ -25,6 +25,8 @@ NEEDS = {'kvs.v1.' + method: role for role, methods in {
 def fields_of(path: str, table: str) -> dict[str, object]:
     samples = dict(table=table, key=b'k', index='i', procedure='p', spec=dict(name=table, partitions=1), patch=dict(ttl='1h'), method='tables.list',
                    put=dict(table=table, key=b'k'), operations=[dict(op='OP_PUT', key=b'k')], gets=[dict(key=b'k')], version=1)
+    if 'Transactions' in path:
+        return dict(operations=[dict(op='OP_GET' if 'Read' in path else 'OP_PUT', table=table, key=b'k')])
     return {name: value for name, value in samples.items() if name in c.method(path).input_type.fields_by_name}
 
 

@@ -62,8 +62,8 @@ refused(403, 'forbidden', None, ITEMS + 'Get', token=viewer, table='full', key=b
 refused(404, 'not_found', None, ITEMS + 'Get', token=viewer, **one)
 refused(404, 'table_not_found', NOTHING, ITEMS + 'Put', table='none', key=b'k')
 refused(409, 'already_exists', NOTHING, TABLES + 'Create', spec=dict(name='t'))
-refused(409, 'conflict', NOTHING, ITEMS + 'Batch', table='t', atomic=True,
-        operations=[dict(op='OP_PUT', key=b'%d' % i, value=b'v') for i in range(50)])
+refused(409, 'patch_failed', NOTHING, 'kvs.v1.Transactions/Commit', operations=[
+    dict(op='OP_PUT', table='t', key=b'text', value=b'v'), dict(op='OP_PATCH', table='t', key=b'text', merge='{}')])
 refused(412, 'precondition_failed', NOTHING, ITEMS + 'Put', if_version='1-1', **one)
 assert refused(413, 'too_large', NOTHING, ITEMS + 'Put', value=bytes(2000), **one)['limit'] == 1024
 call(ITEMS + 'Put', value=b'1', idempotency_key=b'once', **one)

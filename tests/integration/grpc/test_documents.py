@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The service Documents: pages, reads, patches and conditions. Also what the other services show of
-compound indexes, warnings and failed conditions."""
+compound indexes and failed conditions."""
 import json
 
 import pytest
@@ -265,14 +265,11 @@ def test_a_partition_key_gives_only_its_items(c):
     assert len(list(listed)) == 1
 
 
-def test_warnings(c):
-    partitions = {}
-    for key in TICKETS:
-        got = c.unary("kvs.v1.Items/Get", table="desk", key=key)
-        partitions.setdefault(got.partition, []).append(key)
-    neighbours = max(partitions.values(), key=len)[:2]
-    mixed = write(c, *(put(key, "1") for key in neighbours), atomic=True)
-    assert mixed.warning.startswith("mixed_partition_keys; ")
+def test_an_atomic_write_spans_partitions(c):
+    check = dict(op="OP_CHECK", key=b"t00", if_present=True)
+    done = write(c, check, *(put(key, "1") for key in TICKETS), atomic=True)
+    assert {r.status for r in done.results} == {204} and not done.warning
+    assert {stored(c, key) for key in TICKETS} == {b"1"}
 
 
 def test_a_pointer_with_a_star_is_refused(c):

@@ -217,13 +217,9 @@ def test_batches(c):
     assert r.results[2].problem.code == "not_found"
     r = c.unary(ITEMS + "Batch", table="b", operations=[dict(key=b"k")]).results[0]
     assert (r.status, r.problem.status) == (400, 400)
-    c.fails(
-        ITEMS + "Batch",
-        S.ABORTED,
-        table="b",
-        atomic=True,
-        operations=[dict(op="OP_DELETE", key=b"%d" % i) for i in range(20)],
-    )
+    deletes = [dict(op="OP_DELETE", key=b"none%d" % i) for i in range(20)]
+    r = c.unary(ITEMS + "Batch", table="b", atomic=True, operations=deletes)
+    assert [x.status for x in r.results] == [404] * 20
 
 
 @pytest.mark.usefixtures("filled")
