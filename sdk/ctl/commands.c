@@ -6,20 +6,44 @@
 #include "frame/ctl.h"
 
 extern const struct command CLUSTER_COMMANDS[], TOP_COMMANDS[], OUTAGES_COMMANDS[],
-    ITEMS_COMMANDS[], QUERY_COMMANDS[], TABLES_COMMANDS[], EXPORT_COMMANDS[], IMPORT_COMMANDS[],
-    BACKUP_COMMANDS[], RESTORE_COMMANDS[], ARCHIVE_COMMANDS[], ENCRYPTION_COMMANDS[],
-    NODES_COMMANDS[], QUORUM_COMMANDS[], PARTITIONS_COMMANDS[], JOBS_COMMANDS[],
-    SETTINGS_COMMANDS[], TOKENS_COMMANDS[], LOGIN_COMMANDS[], CONFIG_COMMANDS[], PLUGINS_COMMANDS[],
-    SNAPSHOT_COMMANDS[], BENCH_COMMANDS[], CHECK_COMMANDS[], LOCK_COMMANDS[], REDIS_COMMANDS[],
-    WATCH_COMMANDS[], SETUP_COMMANDS[], LOCAL_COMMANDS[];
+    ITEMS_COMMANDS[], TRANSACT_COMMANDS[], QUERY_COMMANDS[], TABLES_COMMANDS[], EXPORT_COMMANDS[],
+    IMPORT_COMMANDS[], BACKUP_COMMANDS[], RESTORE_COMMANDS[], ARCHIVE_COMMANDS[],
+    ENCRYPTION_COMMANDS[], NODES_COMMANDS[], QUORUM_COMMANDS[], PARTITIONS_COMMANDS[],
+    JOBS_COMMANDS[], SETTINGS_COMMANDS[], TOKENS_COMMANDS[], LOGIN_COMMANDS[], CONFIG_COMMANDS[],
+    PLUGINS_COMMANDS[], SNAPSHOT_COMMANDS[], BENCH_COMMANDS[], CHECK_COMMANDS[], LOCK_COMMANDS[],
+    REDIS_COMMANDS[], WATCH_COMMANDS[], SETUP_COMMANDS[], LOCAL_COMMANDS[];
 
-const struct command *const COMMANDS[] = {
-    CLUSTER_COMMANDS, TOP_COMMANDS,        OUTAGES_COMMANDS, ITEMS_COMMANDS,    QUERY_COMMANDS,
-    TABLES_COMMANDS,  EXPORT_COMMANDS,     IMPORT_COMMANDS,  BACKUP_COMMANDS,   RESTORE_COMMANDS,
-    ARCHIVE_COMMANDS, ENCRYPTION_COMMANDS, REDIS_COMMANDS,   SETUP_COMMANDS,    NODES_COMMANDS,
-    QUORUM_COMMANDS,  PARTITIONS_COMMANDS, JOBS_COMMANDS,    SETTINGS_COMMANDS, TOKENS_COMMANDS,
-    LOGIN_COMMANDS,   CONFIG_COMMANDS,     PLUGINS_COMMANDS, SNAPSHOT_COMMANDS, BENCH_COMMANDS,
-    CHECK_COMMANDS,   LOCK_COMMANDS,       WATCH_COMMANDS,   LOCAL_COMMANDS,    NULL};
+const struct command *const COMMANDS[] = {CLUSTER_COMMANDS,
+                                          TOP_COMMANDS,
+                                          OUTAGES_COMMANDS,
+                                          ITEMS_COMMANDS,
+                                          TRANSACT_COMMANDS,
+                                          QUERY_COMMANDS,
+                                          TABLES_COMMANDS,
+                                          EXPORT_COMMANDS,
+                                          IMPORT_COMMANDS,
+                                          BACKUP_COMMANDS,
+                                          RESTORE_COMMANDS,
+                                          ARCHIVE_COMMANDS,
+                                          ENCRYPTION_COMMANDS,
+                                          REDIS_COMMANDS,
+                                          SETUP_COMMANDS,
+                                          NODES_COMMANDS,
+                                          QUORUM_COMMANDS,
+                                          PARTITIONS_COMMANDS,
+                                          JOBS_COMMANDS,
+                                          SETTINGS_COMMANDS,
+                                          TOKENS_COMMANDS,
+                                          LOGIN_COMMANDS,
+                                          CONFIG_COMMANDS,
+                                          PLUGINS_COMMANDS,
+                                          SNAPSHOT_COMMANDS,
+                                          BENCH_COMMANDS,
+                                          CHECK_COMMANDS,
+                                          LOCK_COMMANDS,
+                                          WATCH_COMMANDS,
+                                          LOCAL_COMMANDS,
+                                          NULL};
 
 const struct option_row COMMON_OPTIONS[] = {
     {"endpoint", "URL,..", "one or more servers of the cluster", OPTION_TEXT},

@@ -7,6 +7,9 @@
 #include "frame/ctl.h"
 
 #define OPTION_CONFIRM "confirm", "TABLE", "the table's name, to skip the prompt", OPTION_TEXT
+#define OPTION_IDEMPOTENCY                                                                         \
+    "idempotency-key", "WORD",                                                                     \
+        "any word; to retry safely, repeat the command\nwith the same word", OPTION_TEXT
 #define OPTION_SELECT                                                                              \
     "select", "PATHS", "only these members, as in '$.title,$.author.name'", OPTION_TEXT
 

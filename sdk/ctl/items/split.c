@@ -71,8 +71,8 @@ static enum outcome check_users(struct ctl *ctl, const json_t *table)
         return DONE;
     }
     (void)fail(ctl, MISUSED,
-               "%s has one partition. With more, its atomic batches and procedures need a "
-               "partition key, and only a restore undoes a split. To confirm:",
+               "%s has one partition. With more, its procedures need a partition key, transactions "
+               "can cost more, and only a restore undoes a split. To confirm:",
                name);
     return advise(ctl, "%s", again(ctl, textf(ctl, " --confirm %s", quoted(ctl, name))));
 }

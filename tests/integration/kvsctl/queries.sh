@@ -17,4 +17,5 @@ cd "$work"
 server_start
 export KVS_ENDPOINTS=$url
 transcript "$source_dir/tests/integration/kvsctl/queries.txt"
+transcript "$source_dir/tests/integration/kvsctl/transact.txt"
 server_stop
