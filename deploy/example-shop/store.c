@@ -105,7 +105,7 @@ static int write_json(struct store *s, const char *table, struct kvs_op op, cons
 }
 
 /* Prepares an operation on an item of a visitor. All items of a visitor have the same partition
- * key, so one batch can change several of them atomically. */
+ * key, so one partition can list the orders. */
 static struct kvs_op of_visitor(const char *visitor, const char *what, char key[KEY_SIZE])
 {
     (void)snprintf(key, KEY_SIZE, "%s/%s", visitor, what);
@@ -296,161 +296,137 @@ json_t *store_cart_add(struct store *s, const char *visitor, const char *product
     return cart;
 }
 
-/* ---- stock ----------------------------------------------------------------------------------- */
+/* ---- orders ---------------------------------------------------------------------------------- */
 
-/* Takes `count` of a product from the stock, or fails if there are not enough. A negative count
- * puts products back. */
-static int stock_take(struct store *s, const char *product, json_int_t count)
+#define REFUSED 1 /* the checkout has set the error of the store */
+
+struct checkout {
+    struct store *store;
+    const char *visitor;
+    json_t *order; /* of the latest run */
+};
+
+static json_t *json_of(const struct kvs_item *item)
 {
-    char enough[64], text[64];
-    const struct kvs_op op = {
-        .key = kvs_slice_str(product),
-        .clauses =
-            KVS_CLAUSES(.where = kvs_where(enough, sizeof enough, "@ >= %lld", (long long)count))};
-    struct kvs_result *r;
-    /* The value is a bare number, so its path is empty. */
-    int code = kvs_item_increment(s->client, STOCK, &op, "", -count, &r);
+    return item == NULL ? NULL
+                        : json_loadb(item->value.ptr, item->value.len, JSON_DECODE_ANY, NULL);
+}
 
-    if (code == KVS_ENOTFOUND) {
-        code = 0; /* a product without a stock never runs out */
-    } else if (code == KVS_EPRECONDITION) {
-        (void)snprintf(text, sizeof text, "not enough in stock: %s", product);
-        (void)fail(s, 409, text);
-        code = KVS_ECONFLICT;
-    } else if (code != 0) {
-        (void)fail(s, 503, r->detail);
-    }
-    kvs_result_free(r);
+static int tx_put_json(struct kvs_tx *tx, const char *table, struct kvs_op op, const json_t *value)
+{
+    char *text = put_json(&op, value);
+    int code = kvs_tx_write(tx, table, &op);
+
+    free(text);
     return code;
 }
 
-/* Puts the products of the cart back into the stock: those before `end`, or all (NULL). */
-static void stock_return(struct store *s, json_t *cart, const char *end)
+/* Takes `count` of a product from the stock. A product without a stock never runs out. */
+static int stock_take(struct store *s, struct kvs_tx *tx, const struct kvs_item *stock,
+                      json_int_t count)
 {
-    const char *product;
-    json_t *count;
+    json_t *left = json_of(stock);
+    char text[KEY_SIZE];
+    int code = 0;
 
-    json_object_foreach(cart, product, count)
-    {
-        if (product == end) {
-            return;
-        }
-        if (stock_take(s, product, -json_integer_value(count)) != 0) {
-            (void)fprintf(stderr, "shop: the stock of %s may now be too low: %s\n", product,
-                          s->error.text);
-        }
+    if (stock != NULL && json_integer_value(left) < count) {
+        (void)snprintf(text, sizeof text, "not enough in stock: %.*s", (int)stock->key.len,
+                       stock->key.ptr);
+        (void)fail(s, 409, text);
+        code = REFUSED;
+    } else if (stock != NULL) {
+        (void)json_integer_set(left, json_integer_value(left) - count);
+        code = tx_put_json(tx, STOCK, (struct kvs_op){.key = stock->key}, left);
     }
+    json_decref(left);
+    return code;
 }
 
-/* Takes everything in the cart from the stock, or nothing. */
-static int stock_take_all(struct store *s, json_t *cart)
+/* Adds a product to the order at its current price, and takes it from the stock. */
+static int order_add(struct checkout *c, struct kvs_tx *tx, const char *id, json_int_t count)
 {
-    const char *product;
+    const struct kvs_op get = {.kind = KVS_OP_GET, .key = kvs_slice_str(id)};
+    const struct kvs_step gets[] = {{PRODUCTS, get}, {STOCK, get}};
+    const struct kvs_item *items[2];
+    json_t *product, *total = json_object_get(c->order, "total");
+    json_int_t price;
+    int code = kvs_tx_get_many(tx, gets, 2, items);
+
+    if (code != 0) {
+        return code;
+    }
+    product = json_of(items[0]);
+    price = json_integer_value(json_object_get(product, "price"));
+    json_decref(product);
+    (void)json_integer_set(total, json_integer_value(total) + price * count);
+    (void)json_array_append_new(
+        json_object_get(c->order, "lines"),
+        json_pack("{s:s, s:I, s:I}", "product", id, "count", count, "price", price));
+    return stock_take(c->store, tx, items[1], count);
+}
+
+static int order_fill(struct checkout *c, struct kvs_tx *tx, json_t *cart)
+{
+    const char *id;
     json_t *count;
 
-    json_object_foreach(cart, product, count)
+    if (json_object_size(cart) == 0) {
+        (void)fail(c->store, 409, "the cart is empty");
+        return REFUSED;
+    }
+    json_decref(c->order);
+    c->order = json_pack("{s:[], s:i}", "lines", "total", 0);
+    json_object_foreach(cart, id, count)
     {
-        int code = stock_take(s, product, json_integer_value(count));
+        int code = order_add(c, tx, id, json_integer_value(count));
 
         if (code != 0) {
-            stock_return(s, cart, product);
             return code;
         }
     }
     return 0;
 }
 
-/* ---- orders ---------------------------------------------------------------------------------- */
-
-/* Computes the order for a cart at the current prices. */
-static json_t *bill(struct store *s, json_t *cart)
+/* Turns the cart into an order. The library calls this again if the cart, a price or the stock has
+ * changed before the commit. */
+static int checkout(void *arg, struct kvs_tx *tx)
 {
-    const struct kvs_query prices = {.clauses = KVS_CLAUSES(.select = "$.price")};
-    json_t *products = collect(s, PRODUCTS, &prices), *lines = json_array(), *count;
-    json_int_t total = 0;
-    const char *id;
-
-    json_object_foreach(cart, id, count)
-    {
-        const json_t *product = json_object_get(products, id);
-        json_int_t price = json_integer_value(json_object_get(product, "price"));
-
-        total += price * json_integer_value(count);
-        (void)json_array_append_new(
-            lines, json_pack("{s:s, s:O, s:I}", "product", id, "count", count, "price", price));
-    }
-    if (products == NULL) {
-        json_decref(lines);
-        return NULL;
-    }
-    json_decref(products);
-    return json_pack("{s:o, s:I}", "lines", lines, "total", total);
-}
-
-/* Deletes the cart and writes the order in one batch. Neither happens if the cart has changed since
- * it was read. *ret_fate tells whether the batch took effect (enum kvs_fate). */
-static int order_write(struct store *s, const char *visitor, const char *version,
-                       const json_t *order, uint32_t *ret_fate)
-{
-    char cart_key[KEY_SIZE], order_key[KEY_SIZE], what[KEY_SIZE], *text;
-    struct kvs_op ops[2];
-    struct kvs_result *r;
+    struct checkout *c = arg;
+    char cart_key[KEY_SIZE], order_key[KEY_SIZE], what[KEY_SIZE];
+    struct kvs_step step = {VISITORS, of_visitor(c->visitor, "cart", cart_key)};
+    const struct kvs_item *item;
+    json_t *cart;
     int code;
 
-    (void)snprintf(what, sizeof what, "order/%s", version);
-    ops[0] = of_visitor(visitor, "cart", cart_key);
-    ops[0].kind = KVS_OP_DELETE;
-    ops[0].if_version = version;
-    ops[1] = of_visitor(visitor, what, order_key);
-    text = put_json(&ops[1], order);
-    code = kvs_batch_run(s->client, VISITORS, ops, 2, KVS_BATCH_ALL_OR_NONE, &r);
-    *ret_fate = r->fate;
-    free(text);
+    step.op.kind = KVS_OP_GET;
+    code = kvs_tx_get_many(tx, &step, 1, &item);
     if (code != 0) {
-        (void)fail(s, 503, r->detail);
+        return code;
     }
-    kvs_result_free(r);
-    return code;
-}
-
-/* Takes the products from the stock and writes the order. */
-static int order_place(struct store *s, const char *visitor, const char *version, json_t *cart,
-                       const json_t *order)
-{
-    int code = stock_take_all(s, cart);
-    uint32_t fate;
-
-    if (code == 0) {
-        code = order_write(s, visitor, version, order, &fate);
-        /* If the fate is unknown, the order may exist, and its products remain taken. */
-        if (fate == KVS_FATE_NOT_APPLIED) {
-            stock_return(s, cart, NULL);
-        }
+    cart = json_of(item);
+    code = order_fill(c, tx, cart);
+    json_decref(cart);
+    if (code != 0 || item == NULL) {
+        return code;
     }
-    return code;
+    (void)snprintf(what, sizeof what, "order/%s", item->version);
+    code = tx_put_json(tx, VISITORS, of_visitor(c->visitor, what, order_key), c->order);
+    step.op.kind = KVS_OP_DELETE;
+    return code != 0 ? code : kvs_tx_write(tx, VISITORS, &step.op);
 }
 
 json_t *store_order(struct store *s, const char *visitor)
 {
-    json_t *order;
-    int code;
+    struct checkout c = {.store = s, .visitor = visitor};
+    struct kvs_result *r;
+    int code = kvs_transaction_run(s->client, checkout, &c, 0, &r);
 
-    do { /* repeated if another request changed or ordered the cart in the meantime */
-        struct kvs_result *read;
-        json_t *cart = cart_read(s, visitor, &read);
-
-        order = cart == NULL                  ? NULL
-                : json_object_size(cart) == 0 ? fail(s, 409, "the cart is empty")
-                                              : bill(s, cart);
-        code = order == NULL ? 0 : order_place(s, visitor, read->item.version, cart, order);
-        if (code != 0) {
-            json_decref(order);
-            order = NULL;
-        }
-        json_decref(cart);
-        kvs_result_free(read);
-    } while (code == KVS_EPRECONDITION || code == KVS_ENOTFOUND);
-    return order;
+    if (code != 0) {
+        json_decref(c.order);
+        c.order = code == REFUSED ? NULL : fail(s, 503, r->detail);
+    }
+    kvs_result_free(r);
+    return c.order;
 }
 
 json_t *store_orders(struct store *s, const char *visitor)

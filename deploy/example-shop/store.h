@@ -8,14 +8,11 @@
  *                       VISITOR/order/VERSION   {"lines", "total"}
  *
  * A cart is only written if it has not changed since it was read. So if a visitor clicks in two
- * windows at once, both clicks count. An order is one atomic batch, which deletes the cart and
- * writes the order. So a cart cannot be ordered twice, and a click that comes in between is not
- * lost. The batch can be atomic because all items of a visitor are in one partition.
+ * windows at once, both clicks count. 
  *
- * The stock cannot be part of that batch, because it is in other partitions. An order first takes
- * its products from the stock, each with a patch that applies only if enough is left, and puts them
- * back if it fails. If the shop crashes in between, these products are missing from the stock, but
- * none is sold twice.
+ * The checkout is one transaction: it reads the cart, the prices and the stock, and then deletes the
+ * cart, lowers the stock and writes the order. So a cart cannot be ordered twice, a click that comes
+ * in between is not lost, and nothing is sold twice or goes missing, even if the shop crashes.
  *
  * The caller frees the returned JSON values. A function that returns NULL has failed, and
  * store_error() says why.
