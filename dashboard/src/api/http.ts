@@ -129,11 +129,10 @@ export async function callJson<T>(method: string, path: string, options?: Option
   const parse = options?.exact ? parseExact : JSON.parse;
   const data = (answer.status === 204 ? undefined : parse(await answer.text())) as
     { warnings?: string[] } | undefined;
-  const header = answer.headers.get('KVS-Warning')?.replace(/^\w+; */, ''); // without its code
   const listed = Array.isArray(data?.warnings) ? data.warnings : undefined;
 
-  if (method !== 'GET' && !path.includes('dry_run=true') && (listed || header)) {
-    warnings.value = [...(listed ?? []), ...(header ? [header] : [])];
+  if (method !== 'GET' && !path.includes('dry_run=true') && listed) {
+    warnings.value = listed;
   }
   return data as T;
 }

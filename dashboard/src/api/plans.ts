@@ -114,7 +114,7 @@ async function planSplit(name: string, partitions: number): Promise<Plan> {
     text: [
       `Splitting ${name} into ${partitions} partitions builds a second copy of it (${size}${disk ? `, and ${bytes(disk)} on disk` : ''}), and then deletes the first.`,
       'It ends with a pause like a failover, and only a restore can undo it.',
-      ...(loses ? ['Atomic batches and procedures will need a partition key.'] : []),
+      ...(loses ? ['Procedures will need a partition key, and transactions can cost more.'] : []),
       ...(relocates
         ? [
             'Keep this page open until the split is listed: some large collections may have to be rewritten first.',

@@ -126,7 +126,7 @@ export function Batch({ table, onDone }: { table: Table; onDone: () => void }) {
           checked={atomic.value}
           onChange={(e) => (atomic.value = e.currentTarget.checked)}
         />
-        All or nothing (all keys must be in one partition)
+        All or nothing (a transaction)
       </label>
     </Form>
   );
