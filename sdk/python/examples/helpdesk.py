@@ -55,24 +55,10 @@ class Desk:
         ticket = self.items.patch(key, kvs.increment("/votes"), select="$.votes")
         return int(ticket.value["votes"]) if ticket else None
 
-    def add_user(self, user: str, address: str) -> bool:
-        batch = self.items.batch(atomic=True)
-        batch.put(f"mail/{address.lower()}", {"user": user}, if_absent=True)
-        batch.put(f"user/{user}", {"mail": address}, if_absent=True)
-        try:
-            batch.run()
-        except kvs.BatchFailed as error:
-            if error.reason == "exists":
-                return False
-            raise
-        return True
-
 
 def main(url: str) -> None:
     with kvs.connect(url) as client:
         desk = Desk(set_up(client), "org7")
-        print("added:", desk.add_user("u3", "help@example.org"))
-        print("added:", desk.add_user("u4", "Help@example.org"))
         keys = [desk.open_ticket(f"Printer {n}", "u3", ["paper"]) for n in range(25)]
         print("closed:", desk.close_ticket(keys[0]), desk.close_ticket(keys[0]))
         print("votes:", desk.vote(keys[1]), desk.vote(keys[1]))

@@ -34,6 +34,9 @@ EXAMPLES = {
     "items.query": ("?eq=red", ""),
     "items.batch": ("", """--json '[{"op": "put", "key": "owl", "value": "grey"}, {"op": "get", "key": "owl"}]'"""),
     "items.read": ("", """--json '[{"op": "get", "key": "owl"}, {"op": "get", "key": "fox"}]'"""),
+    "transactions.commit": ("", """--json '[{"table": "notes", "op": "check", "key": "owl", "if_present": true}, """
+                                """{"table": "notes", "op": "put", "key": "owl", "value": "grey"}]'"""),
+    "transactions.read": ("", """--json '[{"table": "notes", "op": "get", "key": "owl"}]'"""),
     "items.changes": ("?after=start", ""),
     "procedures.run": ("?partition_key=bank", "-d 'alice bob 0'"),
     "procedures.read": ("?partition_key=bank", "-d 'alice bob'"),
@@ -81,7 +84,8 @@ SECURED = ("tokens.create", "tokens.list", "tokens.change", "tokens.delete", "ho
            "host.encryption", "host.rewrite", "tables.archive")
 # The other examples run between these, in the order of /openapi.json.
 RUN_FIRST = ["events.list", "items.put", "items.get", "items.patch", "items.list", "items.query", "items.changes",
-             "backup.begin", "items.batch", "items.read", "tables.get", "tables.list",
+             "backup.begin", "items.batch", "items.read", "transactions.commit", "transactions.read",
+             "tables.get", "tables.list",
              "metadata.get", "cluster.get", "cluster.can_stop", "nodes.list", "nodes.get",
              "jobs.get", "jobs.list", "jobs.cancel"]
 RUN_LAST = ["items.delete", "tables.restore", "tables.rename", "partitions.reassign", "cluster.balance", "tables.drop",

@@ -47,7 +47,11 @@ grep -q when_full=refuse "$work/out" || fail "a lock in a cache: $(cat "$work/ou
 run_page queries
 printed '{"count":2,"examined":2}' '{"votes":1}' '{"votes":0}' '"json":{"title":"Laptop"}' '"json":{"status":"open"}'
 
-python3 -B "$source_dir/tests/integration/manual/modelling.py" "$source_dir" "$url"
+python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$url" modelling
+
+python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$url" transactions
+run_page transactions
+printed '"value":"35"' '"value":"170"'
 
 run_page guarantees
 value_is stock coffee 4

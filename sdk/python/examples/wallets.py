@@ -1,0 +1,90 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""Users with unique mail addresses, who pay each other. The page "Transactions" of the
+manual explains it.
+
+    wallets.py [URL]
+"""
+
+from __future__ import annotations
+
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import kvs
+
+client = kvs.connect(sys.argv[1] if len(sys.argv) > 1 else "http://127.0.0.1:9200")
+for name in ("wallets", "payments", "users", "mails"):
+    client.create_table(name, if_absent=True)
+wallets, payments = client.table("wallets"), client.table("payments")
+users, mails = client.table("users"), client.table("mails")
+
+
+class TooPoor(Exception):
+    pass
+
+
+def pay(payment: str, payer: str, payee: str, amount: int) -> None:
+    def transfer(tx: kvs.Transaction) -> None:
+        done, source = tx.get_many([(payments, payment), (wallets, payer)])
+        if done:
+            return
+        if source is None or source.value < amount:
+            raise TooPoor(payer)
+        tx.put(wallets, payer, source.value - amount)
+        tx.add(wallets, payee, amount)
+        tx.put(payments, payment, {"from": payer, "to": payee, "amount": amount})
+
+    client.transaction(transfer)
+
+
+def sign_up(user: str, address: str) -> bool:
+    operations = client.operations()
+    operations.put(mails, address.lower(), {"user": user}, if_absent=True)
+    operations.put(users, user, {"mail": address}, if_absent=True)
+    operations.put(wallets, user, 100)
+    try:
+        operations.commit()
+    except kvs.ConditionFailed:
+        return False
+    return True
+
+
+def change_address(user: str, address: str) -> None:
+    def change(tx: kvs.Transaction) -> None:
+        item = tx.get(users, user)
+        if item is None:
+            raise KeyError(user)
+        tx.delete(mails, item.value["mail"].lower())
+        tx.put(mails, address.lower(), {"user": user}, if_absent=True)
+        tx.patch(users, user, {"mail": address})
+
+    client.transaction(change)
+
+
+def total(names: list[str]) -> int:
+    items = client.read([(wallets, name) for name in names])
+    return sum(item.value for item in items if item)
+
+
+def main() -> None:
+    print("ann:", sign_up("ann", "ann@example.org"))
+    print("bob:", sign_up("bob", "Ann@example.org"), sign_up("bob", "bob@example.org"))
+    change_address("ann", "anna@example.org")
+    print("addresses:", *(item.key for item in mails.list()))
+
+    with ThreadPoolExecutor(4) as threads:
+        # Each of the ten payments is made twice, and counts once.
+        paid = [threads.submit(pay, f"p{n // 2}", "ann", "bob", 7) for n in range(20)]
+        print("totals meanwhile:", *{total(["ann", "bob"]) for _ in range(20)})
+        for one in paid:
+            one.result()
+    print("ann has", total(["ann"]), "and bob has", total(["bob"]))
+    try:
+        pay("p10", "ann", "bob", 31)
+    except TooPoor as error:
+        print("too poor:", error)
+
+
+if __name__ == "__main__":
+    main()

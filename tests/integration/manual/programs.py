@@ -1,0 +1,40 @@
+# SPDX-License-Identifier: MIT
+"""The Python code on a page of the manual is that of its program, which works.
+
+    programs.py SOURCE_DIR URL PAGE"""
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+from textwrap import indent
+
+HELPDESK = """\
+closed: True False
+votes: 1 2
+open with the tag paper: 24
+20 tickets from Printer 24
+4 tickets from Printer 4
+"""
+WALLETS = """\
+ann: True
+bob: False True
+addresses: anna@example.org bob@example.org
+totals meanwhile: 200
+ann has 30 and bob has 170
+too poor: ann
+"""
+PAGES = {"modelling": ("helpdesk", HELPDESK), "transactions": ("wallets", WALLETS)}
+
+sdk, url, page = Path(sys.argv[1], "sdk"), sys.argv[2], sys.argv[3]
+name, printed = PAGES[page]
+program = sdk / f"python/examples/{name}.py"
+blocks = re.findall(r"(?s)```python\n(.*?)```", (sdk / f"manual/{page}.md").read_text())
+assert blocks
+for block in blocks:
+    assert any(indent(block, pad) in program.read_text() for pad in ("", "    ")), block
+env = os.environ | {"PYTHONPATH": str(sdk / "python")}
+done = subprocess.run(
+    [sys.executable, "-B", program, url], env=env, capture_output=True, text=True
+)
+assert (done.stdout, done.stderr) == (printed, ""), done.stdout + done.stderr
