@@ -38,9 +38,16 @@ def main():
             ["lock", f"{name}/lock", {"do": [["get", watched]]}],
         ]
         want += [[f"put {watched}"], [value]]
+        pair = [f"{name}/first", f"{name}/second"]
+        calls += [
+            ["transaction", ["get", pair[0]], *(["add", key, 1] for key in pair)],
+            ["read", *(["get", key] for key in pair)],
+        ]
+        want += [{"runs": 1, "got": [str(rounds) if rounds else False]}]
+        want += [[str(rounds + 1)] * 2]
         print(json.dumps(question | {"calls": calls}), file=client.stdin, flush=True)
         question = {}  # keep using the same client
-        got = json.loads(client.stdout.readline())
+        got = json.loads(client.stdout.readline().replace("[null]", "[false]"))
         for call, one, other in zip(calls, want, got):
             if one != other and not (one == "*" and isinstance(other, str)):
                 sys.exit(f"{name}: round {rounds}: {call} gives {other}, not {one}")

@@ -17,6 +17,7 @@ mkdir "$work/pki"
 pki_authority "$work/pki" ca
 pki_certificate "$work/pki" server ca
 token=$("$build_dir/bin/kvsd" token new --name client --role admin --file "$work/tokens" 2>"$work/said")
+viewer=$("$build_dir/bin/kvsd" token new --name viewer --role viewer --file "$work/tokens" 2>"$work/said")
 export CURL_CA_BUNDLE=$work/pki/ca.pem
 server_start --set "node.access.tokens_file=$work/tokens" \
     --set "plugins.transport.rest.tls.certificate=$work/pki/server.pem" \
@@ -56,6 +57,19 @@ while True:
 print("followed")
 PYTHON
 says_what_is_missing python python3 "$work/secure.py"
+
+# A viewer's function gets over a conflict, although it may not reserve.
+python3 - "$url" "$work/pki/ca.pem" "$token" "$viewer" <<'PYTHON' || fail "the function of a viewer"
+import sys, kvs
+admin, viewer = (kvs.connect(sys.argv[1], ca_file=sys.argv[2], token=t) for t in sys.argv[3:])
+table = viewer.table("secure")
+def both(tx):
+    first = tx.get(table, "first")
+    if first is None:
+        admin.table("secure").put("first", "new")
+    return tx.get(table, "k").value, first.value
+assert viewer.transaction(both) == ("hello", "new")
+PYTHON
 
 if adapter_of javascript; then
     cat >"$work/secure.mjs" <<JS

@@ -446,6 +446,39 @@ test('a program ends though the client is open; a closed client says so', async 
   await assert.rejects(() => closed.tables(), /closed/);
 });
 
+test('concurrent gets of a function see one moment', async () => {
+  const move = async (tx) => {
+    const [a, b] = await Promise.all([
+      tx.get(table, 'tx-a'),
+      tx.get(table, 'tx-b'),
+    ]);
+    assert.equal(a.value + b.value, 0);
+    tx.put(table, 'tx-a', a.value - 1).put(table, 'tx-b', b.value + 1);
+  };
+  await client
+    .operations()
+    .put(table, 'tx-a', 0)
+    .put(table, 'tx-b', 0)
+    .commit();
+  await Promise.all(Array.from({ length: 20 }, () => client.transaction(move)));
+  assert.equal((await table.get('tx-b')).value, 20);
+});
+
+test('a function cannot lose a write or a condition', async () => {
+  const ended = await client.transaction((tx) => tx);
+  assert.throws(() => ended.put(table, 'tx-c', 1), /await missing/);
+  await assert.rejects(
+    client.transaction((tx) => tx.get(table, 'tx-c', { where: '@.a' })),
+    kvs.InvalidRequest,
+  );
+  await table.put('tx-c', [1]);
+  const again = await client.transaction(async (tx) => {
+    (await tx.get(table, 'tx-c')).value.push(2);
+    return (await tx.get(table, 'tx-c')).value;
+  });
+  assert.deepEqual(again, [1]);
+});
+
 test('the README says what works', async () => {
   const folder = new URL('../../sdk/javascript/', here);
   const text = readFileSync(new URL('README.md', folder), 'utf8');

@@ -564,6 +564,72 @@ class Documents(unittest.TestCase):
             self.assertRaises(kvs.InvalidRequest, call)
 
 
+class Transactions(unittest.TestCase):
+    def setUp(self):
+        self.client = kvs.connect(URL)
+        self.addCleanup(self.client.close)
+        self.client.create_table("ledger", if_absent=True, partitions=4)
+        self.table = self.client.table("ledger").within(self.id())
+
+    def test_a_caught_conflict_still_counts(self):
+        seen = []
+
+        def work(tx):
+            tx.get(self.table, "a")
+            if not seen:
+                self.table.put("a", 1)
+            seen.append(tx)
+            with contextlib.suppress(kvs.Error):
+                tx.get(self.table, "b")
+            tx.put(self.table, "b", len(seen))
+
+        self.client.transaction(work)
+        self.assertEqual(self.table.get("b").value, 2)
+        with self.assertRaisesRegex(kvs.InvalidRequest, "has ended"):
+            seen[1].put(self.table, "b", 3)
+
+    def test_a_changed_value_does_not_change_what_was_read(self):
+        def work(tx):
+            tx.get(self.table, "a").value.append(2)
+            return tx.get(self.table, "a").value
+
+        self.table.put("a", [1])
+        self.assertEqual(self.client.transaction(work), [1])
+
+    def test_a_function_that_always_meets_new_conflicts_ends(self):
+        def work(tx):
+            key = os.urandom(8).hex()
+            tx.get(self.table, key)
+            self.table.put(key, 1)
+            tx.put(self.table, key, 2)
+
+        with self.assertRaises((kvs.Conflict, kvs.Unavailable, kvs.OutcomeUnknown)):
+            self.client.transaction(work, timeout=0.2)
+
+    def test_an_async_function_is_refused(self):
+        async def work(tx):
+            tx.put(self.table, "a", 1)
+
+        with self.assertRaisesRegex(TypeError, "kvs.asyncio"):
+            self.client.transaction(work)
+
+    def test_concurrent_gets_see_one_moment(self):
+        async def main():
+            async with kvs.asyncio.connect(URL) as client:
+                table = client.table("ledger")
+
+                async def move(tx):
+                    a, b = await asyncio.gather(*(tx.get(table, k) for k in "ab"))
+                    self.assertEqual(a.value + b.value, 0)
+                    tx.put(table, "a", a.value - 1).put(table, "b", b.value + 1)
+
+                await client.operations().put(table, "a", 0).put(table, "b", 0).commit()
+                await asyncio.gather(*(client.transaction(move) for _ in range(20)))
+                return (await table.get("b")).value
+
+        self.assertEqual(asyncio.run(main()), 20)
+
+
 class Readme(unittest.TestCase):
     def test_says_what_works(self):
         text = (HERE / "../../sdk/python/README.md").read_text()

@@ -130,6 +130,7 @@ CC
         echo 'the cat and the hat' | KVS_ENDPOINTS=$url "$work/words" >"$work/out" || fail "words: $?"
     done
     [ "$(tr '\n' ' ' <"$work/out")" = 'and 2 cat 2 hat 2 the 4 ' ] || fail "words: $(cat "$work/out")"
+    [ "$(KVS_ENDPOINTS=$url "$work/pay" | tr '\n' ' ')" = 'a has 40 b has 10 ' ] || fail "pay"
     for visit in 1 2 3; do
         read -r cookie count < <(KVS_ENDPOINTS=$url "$work/sessions" "${cookie:-unknown}")
         [ "$count" = "$visit" ] || fail "sessions: visit $visit is said to be the visit '$count'"
