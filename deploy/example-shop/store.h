@@ -8,11 +8,11 @@
  *                       VISITOR/order/VERSION   {"lines", "total"}
  *
  * A cart is only written if it has not changed since it was read. So if a visitor clicks in two
- * windows at once, both clicks count. 
+ * windows at once, both clicks count.
  *
- * The checkout is one transaction: it reads the cart, the prices and the stock, and then deletes the
- * cart, lowers the stock and writes the order. So a cart cannot be ordered twice, a click that comes
- * in between is not lost, and nothing is sold twice or goes missing, even if the shop crashes.
+ * The checkout is one transaction: it reads the cart, the prices and the stock, and then deletes
+ * the cart, lowers the stock and writes the order. So a cart cannot be ordered twice, a click that
+ * comes in between is not lost, and nothing is sold twice or goes missing if the shop crashes.
  *
  * The caller frees the returned JSON values. A function that returns NULL has failed, and
  * store_error() says why.

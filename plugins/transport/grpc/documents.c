@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * The services Documents and Transactions; see their .proto files. They follow the rules of
- * service.c, but refuse a request of which some part would be lost on its way to the host: a field that this server does
- * not know, a bound that the chosen method lacks, or a text that is not one JSON value. */
+ * service.c, but refuse a request of which some part would be lost on its way to the host: a field
+ * that this server does not know, a bound that the chosen method lacks, or a text that is not one
+ * JSON value. */
 #include <inttypes.h>
 
 #include "grpc_private.h"

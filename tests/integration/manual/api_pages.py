@@ -66,7 +66,7 @@ can recognize them in logs and allow them in a proxy. The notation and the [shar
 """
 
 SECTIONS = {
-    "Items": ["items"], "Procedures": ["procedures"],
+    "Items": ["items"], "Transactions": ["transactions"], "Procedures": ["procedures"],
     "Tables and backups": ["tables", "backup"],
     "The cluster": ["cluster", "metadata", "events", "outages", "configuration", "tokens"],
     "Servers, partitions and jobs": ["nodes", "partitions", "jobs", "quorum"],
