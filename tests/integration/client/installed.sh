@@ -18,7 +18,7 @@ symbols() { # LIBRARY HEADER
         tr ';{}' '\n' | grep -v 'static inline' | grep -oE '\bkvs_[a-z0-9_]+ ?\(' | tr -d ' (' |
         grep -vE '^kvs_(slice.*|err|err_os|err_wrap|code_name|code_text)$' | sort -u >"$work/declared"
     diff "$work/declared" "$work/exported" >&2 || fail "kvs/$2.h and lib$1.so differ (<: declared, >: exported)"
-    nm -D --defined-only "$library" | awk '$2 == "T" && $3 !~ /@@KVS[A-Z]+_1\.[0-3]$/' | grep . &&
+    nm -D --defined-only "$library" | awk '$2 == "T" && $3 !~ /@@KVS[A-Z]+_1\.[0-4]$/' | grep . &&
         fail "lib$1.so has symbols without a version"
     [ "$(objdump -p "$library" | grep -c NEEDED)" -le 10 ] || fail "lib$1.so needs more than 10 libraries"
 }
@@ -130,6 +130,7 @@ CC
         echo 'the cat and the hat' | KVS_ENDPOINTS=$url "$work/words" >"$work/out" || fail "words: $?"
     done
     [ "$(tr '\n' ' ' <"$work/out")" = 'and 2 cat 2 hat 2 the 4 ' ] || fail "words: $(cat "$work/out")"
+    [ "$(KVS_ENDPOINTS=$url "$work/pay" | tr '\n' ' ')" = 'a has 40 b has 10 ' ] || fail "pay"
     for visit in 1 2 3; do
         read -r cookie count < <(KVS_ENDPOINTS=$url "$work/sessions" "${cookie:-unknown}")
         [ "$count" = "$visit" ] || fail "sessions: visit $visit is said to be the visit '$count'"
