@@ -149,6 +149,11 @@ uint32_t table_root(const struct table *t, uint32_t partition)
     return partition / table_fanout(t);
 }
 
+int keys_share_slot(struct kvs_slice a, struct kvs_slice b)
+{
+    return redis_item_partition(a, REDIS_SLOT_COUNT) == redis_item_partition(b, REDIS_SLOT_COUNT);
+}
+
 uint32_t table_partition(const struct table *t, struct kvs_slice key)
 {
     return t->limits.slot_ranges > 1

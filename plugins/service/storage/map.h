@@ -154,6 +154,8 @@ int table_has_had_id(const struct map *m, const struct table *t, uint64_t id);
 uint64_t table_named_until(const struct table *t, const char *name);
 /* The partition of the items with this partition key, or else this key. */
 uint32_t table_partition(const struct table *t, struct kvs_slice key);
+/* Whether no split of a Redis database can ever part these keys. */
+int keys_share_slot(struct kvs_slice a, struct kvs_slice b);
 
 static inline int table_was_renamed(const struct table *t)
 {

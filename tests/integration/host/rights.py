@@ -30,7 +30,7 @@ NEEDS = {
         GET /v1/outages, GET /v1/configuration, GET /v1/nodes/{id}/snapshot, GET /v1/jobs, GET /v1/jobs/{id}, GET /v1/quorum,
         GET /v1/tables/{table}/items/{key}, GET /v1/tables/{table}/items, POST /v1/tables/{table}/batch/read,
         GET /v1/tables/{table}/indexes/{index}/items, GET /v1/tables/{table}/backup, GET /v1/tables/{table}/changes,
-        POST /v1/tables/{table}/backup/pause,
+        POST /v1/tables/{table}/backup/pause, POST /v1/transactions/read,
         POST /v1/tables/{table}/backup, DELETE /v1/tables/{table}/backup, POST /v1/tables/{table}/procedures/{procedure}/read,
         GET /v1/tables/{table}/keys/layouts, POST /v1/tables/{table}/keys/describe, POST /v1/tables/{table}/keys/check,
         GET /v1/config, GET /v1/config/applications, GET /v1/config/{application}/{profile},
@@ -41,7 +41,7 @@ NEEDS = {
         GET /encrypt/status, POST /encrypt, POST /encrypt/{name}/{profiles}""",
     "writer": """
         PUT /v1/tables/{table}/items/{key}, DELETE /v1/tables/{table}/items/{key}, POST /v1/tables/{table}/batch,
-        PATCH /v1/tables/{table}/items/{key},
+        PATCH /v1/tables/{table}/items/{key}, POST /v1/transactions,
         POST /v1/tables/{table}/procedures/{procedure}/run, POST /v1/tables/{table}/keys/load""",
     "operator": """
         GET /v1/requests, POST /v1/tables, PATCH /v1/tables/{table}, DELETE /v1/tables/{table}, POST /v1/tables/{table}/rename,
@@ -65,7 +65,7 @@ NEEDS = {
 NEEDS = {m.strip(): role for role, methods in NEEDS.items() for m in methods.split(",")}
 # Tokens for some tables have the same rights otherwise. These methods check the name in their body or parameter
 # themselves.
-OF_A_TABLE = ("POST /v1/tables", "POST /v1/restore", "POST /v1/restore-plans",
+OF_A_TABLE = ("POST /v1/tables", "POST /v1/restore", "POST /v1/restore-plans", "POST /v1/transactions",
               *(verb + " /v1/restore-claims/{owner}" for verb in ("PUT", "GET", "DELETE")))
 SECRET = "the-servers-of-this-test-know-each-other"
 KEY, VAULT_TOKEN = os.urandom(32).hex(), "opens-the-vault"

@@ -293,8 +293,8 @@ BATCHES = [
     batch([], raw=b"[]\n"),
     batch([{"op": "put", "key": "b1", "value": "1"}, {"op": "put", "key": "b1", "value": "2"}],
           query="?atomic=true", members={"1.status": 204}),
-    batch([{"op": "put", "key": f"b{i}", "value": "1"} for i in range(40)], 409, "conflict",
-          query="?atomic=true"),
+    batch([{"op": "put", "key": f"b{i}", "value": "1"} for i in range(40)],
+          query="?atomic=true", members={"1.status": 204, "39.status": 201}),
     batch([{"op": "put", "key": "b1", "valuex": "1"}, {"op": "get", "key": "b1"}],
           members={"0.status": 400, "1.status": 200}),
     batch([{"op": "put", "key": "big", "value": "x" * 1001}],
@@ -305,6 +305,10 @@ BATCHES = [
     batch("[{]", 400, "malformed"),
     batch([{"op": "get", "key": "k"}] * 10001, 413, "too_large", members={"limit": 10000}),
     batch([], 400, "malformed", query="?atomic=yes"),
+    Row("POST", "/v1/transactions", 200, None, [{"op": "put", "table": "t", "key": "b1", "value": "2"}], [JSON],
+        members={"0.status": 204}),
+    Row("POST", "/v1/transactions/read", 200, None, [{"op": "get", "table": "t", "key": "b1"}], [JSON],
+        members={"0.status": 200}),
     batch([], 400, "unknown_parameter", query="?atomc=true"),
     batch([{"op": "put", "key": "o", "value": "1"}], query="?acks=leader"),
     Row("POST", T + "/batch", 200, body='{"op":"get","key":"k"}\n{"op":"get","key":"none"}\n',
@@ -331,6 +335,7 @@ CHANGES = [
 BACKUPS = [
     # Each table hashes with its own random seed. So many keys leave no partition empty.
     batch([{"op": "put", "key": f"spread{i}", "value": "1"} for i in range(100)]),
+    Row("POST", T + "/backup/pause?partition=3", 200),
     Row("POST", T + "/backup?partition=3", 201, members={
         "partition": 3, "items": lambda n: n > 0,
         "cursor": lambda c: saved.update(page=f"{T}/backup?partition=3&cursor={c}") is None}),

@@ -117,8 +117,8 @@ static int has_caches(const struct account *a)
 }
 
 /* Whether so much more has to wait for the commits of other writes. One write may go up to the
- * ceiling. Many together stay lower, and count twice, since they leave as much to the allocator. Caches need that
- * room to evict. */
+ * ceiling. Many together stay lower, and count twice, since they leave as much to the allocator.
+ * Caches need that room to evict. */
 static int is_behind_writes(const struct account *a, const struct balance *b, uint64_t bytes)
 {
     return b->writing > LARGE_WRITE && b->occupied + b->writing + bytes > b->marks.build &&

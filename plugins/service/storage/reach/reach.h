@@ -70,8 +70,8 @@ const struct table *route_table(struct storage *s, struct kvs_request *req, uint
 /* The same for a table that the body names. */
 const struct table *route_table_named(struct storage *s, struct kvs_request *req,
                                       struct kvs_slice name, uint32_t map_version);
-/* Like route_table, for a request that goes on with route_key or route_partition. A server that is still
- * reading its own data forwards it. */
+/* Like route_table, for a request that goes on with route_key or route_partition. A server that is
+ * still reading its own data forwards it. */
 const struct table *route_table_early(struct storage *s, struct kvs_request *req,
                                       uint32_t map_version);
 /* Runs the request on the loop of the partition that has this key (or partition_key). */

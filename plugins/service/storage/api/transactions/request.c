@@ -5,7 +5,6 @@
 #include "api/transactions/transactions.h"
 #include "kvs/hashing.h"
 #include "kvs/levels.h"
-#include "redis_slots.h"
 
 #define TRANSACTION_SEED 2u /* of its hash; those of batches are 0 and 1 */
 
@@ -94,21 +93,19 @@ static int is_dated(const struct batch_request *b)
 /* Whether its items are in one partition by more than chance. */
 static int stays_together(const struct batch_request *b, const struct table *t)
 {
-    uint32_t slot = redis_item_partition(placing_key(&b->ops[0].op), REDIS_SLOT_COUNT);
-
     if (b->tables->next != NULL || (t->partition_count > 1 && t->limits.slot_ranges == 0)) {
         return 0;
     }
     for (uint32_t i = 1; i < b->count && t->partition_count > 1; i++) {
-        if (redis_item_partition(placing_key(&b->ops[i].op), REDIS_SLOT_COUNT) != slot) {
+        if (!keys_share_slot(placing_key(&b->ops[0].op), placing_key(&b->ops[i].op))) {
             return 0;
         }
     }
     return 1;
 }
 
-/* All commands of a Redis database would have to wait for each intent, and a table that syncs later could lose
- * its part of a transaction. */
+/* All commands of a Redis database would have to wait for each intent, and a table that syncs later
+ * could lose its part of a transaction. */
 static int answer_unsupported(struct batch_request *b)
 {
     for (const struct named_table *n = b->tables; n != NULL; n = n->next) {

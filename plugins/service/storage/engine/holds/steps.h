@@ -99,8 +99,8 @@ int partition_apply(struct partition *p, const struct origin *origin, const stru
 /* T6: removes the intents of an attempt. Nobody waits for that. */
 int partition_abort(struct partition *p, uint64_t attempt);
 
-/* T9: executes gets and checks, and returns 0 or STEP_*. If `read` is not 0, watches the items under
- * that id. Unless they have collided, partition_await_reads has to follow. */
+/* T9: executes gets and checks, and returns 0 or STEP_*. If `read` is not 0, watches the items
+ * under that id. Unless they have collided, partition_await_reads has to follow. */
 int partition_observe(struct partition *p, struct write_batch *wb, uint64_t read);
 int partition_await_reads(struct partition *p, struct write_batch *wb);
 /* Whether the items are as they were read. Ends the read. With 1, partition_await_reads has to
