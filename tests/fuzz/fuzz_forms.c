@@ -46,7 +46,14 @@ static enum forms_outcome apply(struct kvs_arena *arena, struct forms forms, str
     enum forms_outcome outcome = forms_parse(arena, &forms, &parsed, ret);
 
     if (outcome == FORMS_DONE) {
-        outcome = forms_apply(arena, parsed, value, VALUE_SIZE, ret);
+        outcome = forms_apply(arena, parsed, value, TEXT_UNKNOWN, VALUE_SIZE, ret);
+    }
+    if (ret->state != TEXT_UNKNOWN && outcome != FORMS_TOO_COSTLY) {
+        struct forms_result again;
+
+        FUZZ_CHECK(forms_apply(arena, parsed, value, ret->state, VALUE_SIZE, &again) == outcome &&
+                       kvs_slice_eq(again.selected, ret->selected),
+                   "a value that was checked before gives another result");
     }
     FUZZ_CHECK(outcome != FORMS_NO_MEMORY, "a failure has no reason");
     FUZZ_CHECK((outcome != FORMS_MALFORMED && outcome != FORMS_MISFIT) || ret->detail[0] != '\0',

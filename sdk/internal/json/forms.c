@@ -28,20 +28,18 @@ static int begins_with(const char *text, const char *word)
 }
 
 /* Reads a document. Like indexes, it ignores the byte order mark with which Windows saves files. */
-static int document_parse(struct arena_job *a, struct kvs_slice text, struct kvs_slice *ret)
+static int document_parse(struct arena_job *a, struct kvs_slice text, struct parsed *ret)
 {
     size_t mark = strlen(BYTE_ORDER_MARK);
-    struct parsed parsed;
 
     if (text.len >= mark && memcmp(text.ptr, BYTE_ORDER_MARK, mark) == 0) {
         text = between(text.ptr + mark, end_of(text));
     }
     arena_job_allow(a, WORK_MAX + WORK_TO_READ_BYTE * (uint64_t)text.len);
-    if (!text_parse(&a->job, text, NULL, &parsed)) {
+    if (!text_parse(&a->job, text, NULL, ret)) {
         return 0;
     }
     arena_job_allow(a, WORK_MAX + WORK_TO_USE_BYTE * (uint64_t)text.len);
-    *ret = parsed.value;
     return 1;
 }
 
@@ -57,6 +55,7 @@ static uint64_t cost_of(const struct arena_job *a, uint64_t bytes)
 static int all_parse(struct arena_job *a, const struct forms *forms, struct parsed_forms *p)
 {
     struct job *j = &a->job;
+    struct parsed patch;
 
     if (forms->where.len > FORM_SIZE_MAX || forms->select.len > FORM_SIZE_MAX) {
         return job_refuse(j, "LIMIT `where` and `select` can have at most 4096 bytes each");
@@ -71,9 +70,10 @@ static int all_parse(struct arena_job *a, const struct forms *forms, struct pars
         return !j->has_stopped;
     }
     p->patch_format = forms->patch_format;
-    if (!document_parse(a, forms->patch, &p->patch)) {
+    if (!document_parse(a, forms->patch, &patch)) {
         return 0;
     }
+    p->patch = patch.value;
     return p->patch_format == PATCH_MERGE || patch_parse(j, p->patch, &p->operations);
 }
 
@@ -139,12 +139,14 @@ static int value_patch(struct arena_job *a, const struct parsed_forms *p, uint64
 {
     struct job *j = &a->job;
     struct list merged = {0};
+    struct parsed checked;
 
     if (p->patch_format == PATCH_MERGE) {
         merge_apply(j, &merged, *value, p->patch);
         *value = list_text(&merged);
-    } else if (patch_apply(j, &p->operations, size_max, value)) {
-        document_parse(a, *value, value); /* for its depth */
+    } else if (patch_apply(j, &p->operations, size_max, value) &&
+               document_parse(a, *value, &checked)) {
+        *value = checked.value; /* it is parsed for its depth */
     }
     if (value->len > size_max) {
         job_refuse(j, OVERSIZE);
@@ -152,18 +154,64 @@ static int value_patch(struct arena_job *a, const struct parsed_forms *p, uint64
     return !j->has_stopped;
 }
 
+/* Makes the value compact, and notes what it was. */
+static int value_check(struct arena_job *a, struct kvs_slice *value, struct forms_result *ret)
+{
+    struct parsed parsed;
+
+    if (ret->state == TEXT_COMPACT) {
+        arena_job_allow(a, WORK_MAX + WORK_TO_USE_BYTE * (uint64_t)value->len);
+        return 1;
+    }
+    if (!document_parse(a, *value, &parsed)) {
+        return 0;
+    }
+    if (parsed.value.ptr == value->ptr) {
+        ret->state = TEXT_COMPACT;
+    } else if (parsed.has_compact_names && value->ptr[0] == '{') {
+        ret->state = TEXT_SPACED;
+    }
+    *value = parsed.value;
+    return 1;
+}
+
+enum verdict { FAILS, HOLDS, IS_OPEN };
+
+/* Tests the filter without making the whole value compact, unless that takes as long. */
+static enum verdict spaced_test(struct kvs_arena *arena, const struct filter *f,
+                                struct kvs_slice value)
+{
+    struct arena_job a;
+    int holds;
+
+    arena_job_init(&a, arena, WORK_TO_USE_BYTE * (uint64_t)value.len);
+    a.job.spaced = value;
+    holds = filter_holds(&a.job, f, value);
+    return a.job.has_stopped ? IS_OPEN : holds ? HOLDS : FAILS;
+}
+
 static enum forms_outcome apply(struct arena_job *a, const struct parsed_forms *p,
                                 struct kvs_slice value, uint64_t size_max, struct forms_result *ret)
 {
+    enum verdict verdict = p->filter.condition == NULL ? HOLDS : IS_OPEN;
     struct job *j = &a->job;
 
     if (value.ptr == NULL) {
         return apply_without_json(p, ret);
     }
-    if (!document_parse(a, value, &value)) {
+    if (verdict == IS_OPEN && ret->state == TEXT_SPACED) {
+        verdict = spaced_test(a->arena, &p->filter, value);
+    }
+    if (verdict == FAILS) {
+        return FORMS_UNMATCHED;
+    }
+    if (verdict == HOLDS && p->patch.ptr == NULL && p->selection == NULL) {
+        return FORMS_DONE;
+    }
+    if (!value_check(a, &value, ret)) {
         return is_not_json(a) ? apply_without_json(p, ret) : failure_of(a, ret);
     }
-    if (p->filter.condition != NULL && !filter_holds(j, &p->filter, value)) {
+    if (verdict == IS_OPEN && !filter_holds(j, &p->filter, value)) {
         return j->has_stopped ? failure_of(a, ret) : FORMS_UNMATCHED;
     }
     if (p->patch.ptr != NULL) {
@@ -180,12 +228,13 @@ static enum forms_outcome apply(struct arena_job *a, const struct parsed_forms *
 }
 
 enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
-                               struct kvs_slice value, uint64_t size_max, struct forms_result *ret)
+                               struct kvs_slice value, enum text_state state, uint64_t size_max,
+                               struct forms_result *ret)
 {
     enum forms_outcome outcome;
     struct arena_job a;
 
-    *ret = (struct forms_result){0};
+    *ret = (struct forms_result){.state = state};
     arena_job_init(&a, arena, WORK_MAX);
     outcome = apply(&a, parsed, value, size_max, ret);
     ret->cost = cost_of(&a, value.len > ret->patched.len ? value.len : ret->patched.len);

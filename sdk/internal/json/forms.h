@@ -33,8 +33,16 @@ enum forms_outcome {
     FORMS_NO_MEMORY,
 };
 
+/* What is known about a value, so that it need not be checked again. */
+enum text_state {
+    TEXT_UNKNOWN,
+    TEXT_COMPACT,
+    TEXT_SPACED, /* an object with white space or optional escapes; see job.spaced */
+};
+
 /* Its texts are static, or point into the arena or into the inputs. */
 struct forms_result {
+    enum text_state state; /* of the value that was given; `patched` is always compact */
     struct kvs_slice patched;
     struct kvs_slice selected; /* ptr is NULL without `select`, or if the value is not JSON */
     const char *detail;        /* for FORMS_MALFORMED and FORMS_MISFIT: what is wrong, and where */
@@ -48,9 +56,11 @@ struct parsed_forms;
 enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *forms,
                                struct parsed_forms **ret_parsed, struct forms_result *ret);
 /* Tests the filter, applies the patch, and selects from the result. value.ptr is NULL for a value
- * that counts as not JSON. The arena may be freed after each value. */
+ * that counts as not JSON. `state` is TEXT_UNKNOWN, or from an earlier result for the same value.
+ * The arena may be freed after each value. */
 enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
-                               struct kvs_slice value, uint64_t size_max, struct forms_result *ret);
+                               struct kvs_slice value, enum text_state state, uint64_t size_max,
+                               struct forms_result *ret);
 
 /* Whether the filter passes a value merely because it has some member, whose value may be false or
  * null. A test under a negation does not count. */

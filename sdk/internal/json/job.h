@@ -45,6 +45,10 @@ struct job {
     size_t held_bytes; /* allocations, and the strings that it has read */
     int has_stopped;
     const char *error; /* NULL if the owner has stopped it */
+    /* Valid JSON that is not compact, although its names are, and none occurs twice in an object. A
+     * filter may be tested on it: names and indexes are followed in place, and only the values that
+     * they lead to are made compact. */
+    struct kvs_slice spaced;
     /* Large arrays and objects that the parser has seen, so that cursors need not scan them. */
     struct kvs_slice spans[SPAN_COUNT];
 };

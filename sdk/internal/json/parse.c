@@ -16,6 +16,7 @@ struct check {
     size_t size;          /* of the text without white space */
     uint32_t depth;
     int may_repeat_names;
+    int has_escapes, has_escaped_names; /* the latter is only set with the former */
 };
 
 /* ---- checking -------------------------------------------------------------------------------- */
@@ -86,6 +87,7 @@ static uint32_t members_check(struct check *k, uint32_t depth)
         bit = (uint64_t)1 << (*hash >> 58);
         seen_twice |= seen & bit;
         seen |= bit;
+        k->has_escaped_names |= k->has_escapes && memchr(name.ptr, '\\', name.len) != NULL;
         k->size += name.len + strlen("\"\":");
         if (!value_check(k, depth)) {
             return 0;
@@ -132,12 +134,16 @@ static int container_check(struct check *k, int is_object, uint32_t depth)
     return k->reader.wrong == NULL && !k->job->has_stopped;
 }
 
-static int text_check(struct job *j, struct kvs_slice text, const char *error, struct check *k)
+static int text_check(struct job *j, struct kvs_slice text, const char *error, int has_escapes,
+                      struct check *k)
 {
     uint64_t hashes[HASHES_AT_FIRST];
     int is_valid;
 
-    *k = (struct check){.job = j, .hashes = {hashes, 0, sizeof hashes}, .reported = text.ptr};
+    *k = (struct check){.job = j,
+                        .hashes = {hashes, 0, sizeof hashes},
+                        .reported = text.ptr,
+                        .has_escapes = has_escapes};
     kvs_json_begin(&k->reader, text, NULL);
     is_valid = value_check(k, 0) && kvs_json_end(&k->reader) == 0;
     k->hashes.ptr = NULL;
@@ -192,12 +198,12 @@ void string_encode(struct job *j, struct list *out, struct kvs_slice bytes)
     job_work(j, n);
 }
 
-/* Whether valid text has escapes that can be written in another way. */
+/* Whether the text has escapes that can be written in another way. */
 static int has_optional_escapes(struct job *j, struct kvs_slice text)
 {
     const char *p = text.ptr, *end = end_of(text);
 
-    while ((p = memchr(p, '\\', (size_t)(end - p))) != NULL && job_work(j, 0)) {
+    while (end - p > 1 && (p = memchr(p, '\\', (size_t)(end - p - 1))) != NULL && job_work(j, 0)) {
         if (p[1] == 'u' || p[1] == '/') {
             return 1;
         }
@@ -289,26 +295,28 @@ int text_parse(struct job *j, struct kvs_slice text, const char *error, struct p
 {
     struct list out = {0};
     struct check k;
-    int has_escapes;
+    int has_escapes, has_escaped_names;
 
     if (j->dialect != PLAIN && text.len > DOCUMENT_SIZE_MAX) {
         return job_refuse(j, TOO_LARGE);
     }
-    if (!text_check(j, text.len == 0 ? LITERAL("") : text, error, &k)) {
+    text = text.len == 0 ? LITERAL("") : text;
+    has_escapes = has_optional_escapes(j, text);
+    if (!text_check(j, text, error, has_escapes, &k)) {
         return 0;
     }
-    has_escapes = has_optional_escapes(j, text);
+    has_escaped_names = k.has_escaped_names;
     if ((has_escapes || k.size != text.len) && !text_compact(j, &text, k.size)) {
         return 0;
     }
     /* Names that were escaped in different ways may be equal now. */
-    if (has_escapes && !text_check(j, text, error, &k)) {
+    if (has_escaped_names && !text_check(j, text, error, 0, &k)) {
         return 0;
     }
     if (k.may_repeat_names) {
         repeats_remove(j, &out, text);
         text = list_text(&out);
     }
-    *ret = (struct parsed){text, k.depth};
+    *ret = (struct parsed){text, k.depth, !has_escaped_names && !k.may_repeat_names};
     return !j->has_stopped;
 }

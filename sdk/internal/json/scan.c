@@ -78,6 +78,15 @@ static int scan_next(struct job *j, struct scan *restrict s)
     return s->commas != 0;
 }
 
+/* In valid JSON, something follows the white space within a container. */
+static inline const char *blanks_skip(const char *p)
+{
+    while ((unsigned char)*p <= ' ') {
+        p++;
+    }
+    return p;
+}
+
 /* Where the child after the next comma begins, or NULL. */
 static inline const char *child_next(struct job *j, struct scan *s)
 {
@@ -88,12 +97,14 @@ static inline const char *child_next(struct job *j, struct scan *s)
     }
     comma = s->block + __builtin_ctzll(s->commas);
     s->commas &= s->commas - 1;
-    return comma + 1;
+    return blanks_skip(comma + 1);
 }
 
 static const char *child_first(struct kvs_slice value)
 {
-    return is_container(value) && value.ptr[1] != ']' && value.ptr[1] != '}' ? value.ptr + 1 : NULL;
+    const char *p = is_container(value) ? blanks_skip(value.ptr + 1) : NULL;
+
+    return p != NULL && *p != ']' && *p != '}' ? p : NULL;
 }
 
 const char *container_skip(struct job *j, const char *p, const char *end)
@@ -145,11 +156,12 @@ int member_seek(struct job *j, struct kvs_slice *object, struct kvs_slice name,
     assert(type_of(*object) == TYPE_OBJECT);
     assert(name.len >= 2);
     assert(type_of(name) == TYPE_STRING);
-    for (const char *p = s.next; p != NULL; p = child_next(j, &s)) {
+    for (const char *p = blanks_skip(s.next); p != NULL; p = child_next(j, &s)) {
         if ((size_t)(s.end - p) > name.len && p[last] == name.ptr[last] &&
             memcmp(p, name.ptr, name.len) == 0) {
-            assert(p[name.len] == ':');
-            *ret = between(p + name.len + 1, s.end);
+            p = blanks_skip(p + name.len);
+            assert(*p == ':');
+            *ret = between(blanks_skip(p + 1), s.end);
             return job_work(j, name.len);
         }
     }

@@ -47,6 +47,31 @@ static struct match child_of(struct match parent, struct member m)
                           .depth = (uint16_t)(parent.depth + 1)};
 }
 
+static int is_spaced(const struct job *j, struct kvs_slice value)
+{
+    return (uintptr_t)value.ptr - (uintptr_t)j->spaced.ptr < j->spaced.len;
+}
+
+/* Makes a value of job.spaced compact. Most are so already. */
+static struct kvs_slice value_compact(struct job *j, struct kvs_slice value)
+{
+    struct parsed parsed;
+
+    if (!is_spaced(j, value) || j->has_stopped) {
+        return value;
+    }
+    if (!is_container(value) && end_of(value)[-1] > ' ' &&
+        memchr(value.ptr, '\\', value.len) == NULL) {
+        return value;
+    }
+    return text_parse(j, value, NULL, &parsed) ? parsed.value : value;
+}
+
+static int takes_loose(const struct step *s)
+{
+    return step_is(s, STEP_NAME) || step_is(s, STEP_INDEX);
+}
+
 /* ---- filters --------------------------------------------------------------------------------- */
 
 /* Returns its values. A path from the root is followed only once in a document. */
@@ -62,6 +87,9 @@ static const struct list *operand_find(struct walk *w, struct operand *o, struct
     }
     o->origin = origin.ptr;
     o->found.size = 0;
+    if (!takes_loose(o->steps)) {
+        origin = value_compact(w->job, origin);
+    }
     walk_on(&inner, o->steps, (struct match){.value = origin});
     if (o->kind == OPERAND_ROOT && w->job->dialect == VALKEY && found_count(&o->found) > 1) {
         o->found.size = 0;
@@ -199,8 +227,8 @@ static void filter_walk(struct walk *w, const struct step *s, struct match at)
 /* Goes on in a child whose value is loose. It can stay so for a single name or index. */
 static void loose_walk(struct walk *w, const struct step *next, struct match child)
 {
-    if (!step_is(next, STEP_NAME) && !step_is(next, STEP_INDEX)) {
-        child.value = value_trim(w->job, child.value);
+    if (!takes_loose(next)) {
+        child.value = value_compact(w->job, value_trim(w->job, child.value));
     }
     walk_on(w, next, child);
 }
@@ -221,7 +249,7 @@ static void arithmetic_refuse(struct job *j, struct kvs_slice object, struct kvs
 static void name_miss(struct walk *w, const struct step *s, struct match at)
 {
     if (s->may_be_arithmetic) {
-        arithmetic_refuse(w->job, at.value, s->name);
+        arithmetic_refuse(w->job, value_compact(w->job, at.value), s->name);
     }
     if (w->purpose != TO_SET || s->is_listed) {
         return;

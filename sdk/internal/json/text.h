@@ -69,7 +69,8 @@ static inline struct kvs_slice *span_at(struct job *j, const char *p)
 
 struct parsed {
     struct kvs_slice value;
-    uint32_t depth; /* 0 for a scalar */
+    uint32_t depth;        /* 0 for a scalar */
+    int has_compact_names; /* in the given text: none had an escape, or occurred twice */
 };
 
 /* Invalid text is refused with `error`, or with its place and reason if that is NULL. */
@@ -80,7 +81,7 @@ void string_encode(struct job *j, struct list *out, struct kvs_slice bytes);
 /* ---- scan.c ---------------------------------------------------------------------------------- */
 
 /* These accept and return loose values, whose slices may go on beyond their end. So a path need not
- * read what comes after its match. */
+ * read what comes after its match. They also accept the values of job.spaced. */
 
 const char *container_skip(struct job *j, const char *p, const char *end);
 int64_t children_count(struct job *j, struct kvs_slice value);

@@ -71,7 +71,16 @@ static enum forms_outcome run(struct fixture *f, struct forms forms, struct kvs_
     if (outcome != FORMS_DONE) {
         return outcome;
     }
-    return forms_apply(&f->arena, parsed, value, f->size_max, &f->result);
+    outcome = forms_apply(&f->arena, parsed, value, TEXT_UNKNOWN, f->size_max, &f->result);
+    if (outcome != FORMS_TOO_COSTLY && outcome != FORMS_NO_MEMORY) {
+        struct forms_result again;
+
+        assert_int_equal(
+            forms_apply(&f->arena, parsed, value, f->result.state, f->size_max, &again), outcome);
+        assert_true(kvs_slice_eq(again.patched, f->result.patched));
+        assert_true(kvs_slice_eq(again.selected, f->result.selected));
+    }
+    return outcome;
 }
 
 static struct forms operations(struct kvs_slice text)

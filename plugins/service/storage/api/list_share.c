@@ -23,7 +23,7 @@ static void item_judge(struct share *sh, struct parsed_forms *forms,
 
     kvs_arena_init(&arena, sh->list->svc->host, room, sizeof room);
     if (forms != NULL) {
-        outcome = forms_apply(&arena, forms, item_document(&c->item), 0, &result);
+        outcome = item_apply(&arena, forms, &c->item, 0, &result);
     }
     row->cost += (uint32_t)result.cost;
     row->kind = outcome == FORMS_DONE         ? ROW_MATCH

@@ -117,15 +117,16 @@ static int verify_entry(void *arg, void *entry)
 {
     struct verify *v = arg;
     const struct entry *e = entry;
-    struct kvs_slice key = {e->key + e->prefix_len, (size_t)e->len - e->prefix_len};
-    int has = 0;
+    struct kvs_slice key = entry_name(e);
+    int has = 0, is_pointed_to = e->item == NULL;
 
     v->found += e->refs;
     for (struct item *it = v->p->conf.index->get(v->p->index, key); it != NULL;
          it = version_older(v->p, it)) {
-        has |= secondary_has(v->p, it, v->s, kvs_slice(e->key, e->prefix_len));
+        has |= secondary_has(v->p, it, v->s, entry_value(e));
+        is_pointed_to |= e->item == it;
     }
-    v->unbacked += !has;
+    v->unbacked += !has || !is_pointed_to;
     return 0;
 }
 
@@ -190,7 +191,7 @@ int partition_index_step(struct partition *p, struct index_walk *walk, uint32_t 
     walk->unbacked += v.unbacked;
     kvs_buf_clear(&walk->after);
     if (c.entry != NULL && last != NULL) {
-        kvs_buf_append(&walk->after, last->key, last->len);
+        kvs_buf_append(&walk->after, entry_position(last).ptr, last->len);
     } else {
         walk->index++;
     }

@@ -4,16 +4,77 @@
  * partition_cursor in partition.h. */
 #include "partition_private.h"
 
-static void step(struct partition_cursor *c)
-{
-    const struct kvs_index_ops *ops = c->secondary != 0 ? c->p->conf.ordered : c->p->conf.index;
+#define LINE_SIZE        64u
+#define FETCHED_COUNT    2u /* so many steps ahead */
+#define FETCHED_SIZE_MAX 1024u
 
+/* ---- steps ----------------------------------------------------------------------------------- */
+
+static void place_step(const struct partition_cursor *c, struct kvs_index_cursor *at)
+{
     if (c->descending) {
-        ops->prev(&c->at);
+        c->ops->prev(at);
     } else {
-        ops->next(&c->at);
+        c->ops->next(at);
     }
 }
+
+static void entry_fetch(struct partition_cursor *c)
+{
+    if (c->next_entries.entry != NULL) {
+        __builtin_prefetch(c->next_entries.entry);
+        __builtin_prefetch((const char *)c->next_entries.entry + LINE_SIZE - 1);
+        place_step(c, &c->next_entries);
+    }
+}
+
+static void item_fetch(struct partition_cursor *c)
+{
+    const struct entry *e = c->next_items.entry;
+    const char *it;
+
+    if (e == NULL) {
+        return;
+    }
+    it = c->secondary != 0 ? (const void *)e->item : e;
+    for (uint32_t at = 0; it != NULL && at < c->fetched_size; at += LINE_SIZE) {
+        __builtin_prefetch(it + at);
+    }
+    place_step(c, &c->next_items);
+}
+
+/* Neighbours in an index lie far apart in memory, so a walk would mostly wait for that. */
+static void fetching_begin(struct partition_cursor *c, uint32_t reads_values)
+{
+    const struct partition *p = c->p;
+    uint64_t size =
+        LINE_SIZE + (reads_values && p->item_count > 0 ? p->live_bytes / p->item_count : 1);
+
+    c->fetched_size = size < FETCHED_SIZE_MAX ? (uint32_t)size : FETCHED_SIZE_MAX;
+    c->next_items = c->at;
+    if (c->secondary != 0) {
+        c->next_entries = c->at;
+    }
+    for (uint32_t i = 0; i <= 2 * FETCHED_COUNT; i++) {
+        entry_fetch(c);
+    }
+    for (uint32_t i = 0; i < FETCHED_COUNT; i++) {
+        item_fetch(c);
+    }
+}
+
+static void step(struct partition_cursor *c)
+{
+    if (c->source == SOURCE_NAMESAKE) {
+        namesake_seek(c, position_in(c->secondary, c->at.entry), KVS_INDEX_GT);
+        return;
+    }
+    entry_fetch(c);
+    item_fetch(c);
+    place_step(c, &c->at);
+}
+
+/* ---- what a reader sees ---------------------------------------------------------------------- */
 
 static struct item *version_whole(const struct partition *p, struct item *v)
 {
@@ -23,17 +84,19 @@ static struct item *version_whole(const struct partition *p, struct item *v)
     return v;
 }
 
-/* The version of the current entry that the reader may see, or NULL. */
-static const struct item *behind(struct partition_cursor *c)
+static struct item *newest_of(const struct partition *p, const struct entry *e)
 {
-    const struct entry *e = c->at.entry;
-    struct item *newest = c->at.entry;
+    if (e->item != NULL && (e->item->flags & ITEM_SUPERSEDED) == 0) {
+        return e->item;
+    }
+    return p->conf.index->get(p->index, entry_name(e));
+}
+
+const struct item *cursor_version(struct partition_cursor *c, void *entry)
+{
+    struct item *newest = c->secondary != 0 ? newest_of(c->p, entry) : entry;
     const struct item *it;
 
-    if (c->secondary != 0) {
-        newest = c->p->conf.index->get(
-            c->p->index, kvs_slice(e->key + e->prefix_len, (size_t)e->len - e->prefix_len));
-    }
     it = version_visible(c->p, c->read == READ_WHOLE ? version_whole(c->p, newest) : newest,
                          c->read);
     if (it == NULL || item_expired(it, c->now_ms)) {
@@ -41,24 +104,24 @@ static const struct item *behind(struct partition_cursor *c)
         return NULL;
     }
     if (c->secondary != 0 && item_offset(newest) >= c->p->purged &&
-        !secondary_has(c->p, it, secondary_find(c->p, c->secondary),
-                       kvs_slice(e->key, e->prefix_len))) {
+        !secondary_has(c->p, it, secondary_find(c->p, c->secondary), entry_value(entry))) {
         return NULL; /* the value belongs to another version of the item */
     }
     return it;
 }
 
-/* Whether the item was already shown at another entry of the range. */
+/* Whether the item is shown at another entry of the range. */
 static int is_repeated(const struct partition_cursor *c, const struct item *it)
 {
     const struct entry *e = c->at.entry;
+    struct kvs_slice begin = c->is_reversed ? c->end : c->begin;
+    uint32_t descending = c->descending != c->is_reversed;
 
-    if (c->secondary == 0 ||
-        (!c->descending && kvs_slice_eq(kvs_slice(e->key, e->prefix_len), c->begin))) {
+    if (c->secondary == 0 || (!descending && kvs_slice_eq(entry_value(e), begin))) {
         return 0;
     }
-    return secondary_has_earlier(c->p, it, secondary_find(c->p, c->secondary),
-                                 kvs_slice(e->key, e->len), c->begin, c->descending);
+    return secondary_has_earlier(c->p, it, secondary_find(c->p, c->secondary), entry_position(e),
+                                 begin, descending);
 }
 
 static void stand_at(struct partition_cursor *c, const struct item *it)
@@ -71,21 +134,22 @@ static void stand_at(struct partition_cursor *c, const struct item *it)
         c->position = item_name(it);
     }
     if (c->secondary != 0) {
-        c->position = kvs_slice(e->key, e->len);
-        c->secondary_key = kvs_slice(e->key, e->prefix_len);
+        c->position = entry_position(e);
+        c->secondary_key = entry_value(e);
     }
 }
 
 static int is_past_end(const struct partition_cursor *c)
 {
-    const struct entry *e = c->at.entry;
     int order;
 
+    if (c->source == SOURCE_TWIN && twin_is_left(c)) {
+        return 1;
+    }
     if (c->end.ptr == NULL) {
         return 0;
     }
-    order = kvs_slice_cmp(c->secondary != 0 ? kvs_slice(e->key, e->len) : item_name(c->at.entry),
-                          c->end);
+    order = kvs_slice_cmp(position_in(c->secondary, c->at.entry), c->end);
     return c->descending ? order < 0 : order >= 0;
 }
 
@@ -95,7 +159,7 @@ static void settle(struct partition_cursor *c)
     c->valid = 0;
     c->rests = c->undecided = 0;
     for (uint32_t skipped = 0; c->at.entry != NULL && !is_past_end(c); skipped++) {
-        const struct item *it = behind(c);
+        const struct item *it = cursor_version(c, c->at.entry);
 
         if (it != NULL && !is_repeated(c, it)) {
             stand_at(c, it);
@@ -111,11 +175,13 @@ static void settle(struct partition_cursor *c)
     }
 }
 
-static void cursor_begin(struct partition_cursor *c, struct partition *p, uint32_t read,
-                         uint64_t now_ms)
+/* ---- seeking --------------------------------------------------------------------------------- */
+
+void cursor_begin(struct partition_cursor *c, struct partition *p, uint32_t read, uint64_t now_ms)
 {
     memset(c, 0, offsetof(struct partition_cursor, room));
     c->p = p;
+    c->ops = p->conf.index;
     c->read = read;
     c->now_ms = now_ms;
     p->reads++;
@@ -157,14 +223,26 @@ void partition_seek_range(struct partition *p, const struct cursor_range *range,
         from = range->after;
         mode = range->descending ? KVS_INDEX_LT : KVS_INDEX_GT;
     }
+    if (range->after.ptr != NULL && range->includes_after) {
+        mode = range->descending ? KVS_INDEX_LE : KVS_INDEX_GE;
+    }
     ret_c->secondary = range->secondary_id;
     ret_c->descending = range->descending;
     ret_c->begin = range->descending ? range->high : range->low;
     ret_c->end = range->descending ? range->low : range->high;
-    if (range->secondary_id != 0) {
-        p->conf.ordered->seek(s->map, from, mode, &ret_c->at);
+    ret_c->is_reversed = range->is_reversed;
+    ret_c->source = range->source;
+    ret_c->owner = range->owner;
+    if (s != NULL || range->source == SOURCE_TWIN) {
+        ret_c->ops = p->conf.ordered;
+    }
+    if (range->source == SOURCE_NAMESAKE) {
+        namesake_seek(ret_c, from, mode);
+    } else if (range->source == SOURCE_TWIN) {
+        twin_seek(ret_c, from, mode);
     } else {
-        p->conf.index->seek(p->index, from, mode, &ret_c->at);
+        ret_c->ops->seek(s != NULL ? s->map : p->index, from, mode, &ret_c->at);
+        fetching_begin(ret_c, range->reads_values);
     }
     settle(ret_c);
 }

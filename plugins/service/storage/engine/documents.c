@@ -5,9 +5,20 @@
 #include "kvs/procedure.h"
 #include "partition_private.h"
 
-struct kvs_slice item_document(const struct item_view *item)
+enum forms_outcome item_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
+                              const struct item_view *item, uint64_t size_max,
+                              struct forms_result *ret)
 {
-    return kvs_slice_eq_str(item->content_type, KVS_PART_TYPE) ? kvs_slice(NULL, 0) : item->value;
+    struct item *it = (struct item *)(uintptr_t)item->item;
+    enum text_state state = it == NULL ? TEXT_UNKNOWN : it->text_state;
+    int is_part = kvs_slice_eq_str(item->content_type, KVS_PART_TYPE);
+    enum forms_outcome outcome = forms_apply(
+        arena, parsed, is_part ? kvs_slice(NULL, 0) : item->value, state, size_max, ret);
+
+    if (it != NULL && ret->state != state) {
+        it->text_state = ret->state & 3u;
+    }
+    return outcome;
 }
 
 uint32_t evaluation_init(struct evaluation *e, struct partition *p, const struct forms *forms,
@@ -30,8 +41,7 @@ uint32_t evaluation_init(struct evaluation *e, struct partition *p, const struct
     if (outcome == FORMS_DONE) {
         p->work += e->result.cost / WRITE_WORK_SIZE;
         item_view_fill(p, it, &item, room);
-        outcome = forms_apply(&e->arena, parsed, item_document(&item),
-                              p->conf.limits.max_value_bytes, &e->result);
+        outcome = item_apply(&e->arena, parsed, &item, p->conf.limits.max_value_bytes, &e->result);
         p->work += e->result.cost / WRITE_WORK_SIZE;
     }
     return RESULTS[outcome];

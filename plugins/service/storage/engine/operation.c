@@ -408,6 +408,7 @@ static uint32_t op_patch(struct partition *p, struct batch *b, struct write_batc
     change_count(p, it);
     op->expires_at_ms = v.parts.expires_at_ms;
     wb->patched_bytes += made->patched.len;
+    v.parts.text_state = TEXT_COMPACT;
     return commit_version(p, b, op, &v, wb->arena);
 }
 

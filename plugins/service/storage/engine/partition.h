@@ -240,8 +240,11 @@ struct item_view { /* an item that was read; valid until control returns to the 
     const struct item_index *indexes; /* the keys of a copied item, whose `item` is NULL */
 };
 
-/* The value for forms_apply. ptr is NULL for a part of a large key, which is no value itself. */
-struct kvs_slice item_document(const struct item_view *item);
+/* forms_apply for an item. It checks the JSON of a version only once. A part of a large key counts
+ * as not JSON. */
+enum forms_outcome item_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
+                              const struct item_view *item, uint64_t size_max,
+                              struct forms_result *ret);
 
 struct write_op {
     uint32_t kind; /* enum write_kind */
@@ -543,11 +546,24 @@ int partition_undecided(const struct partition *p, struct kvs_slice key,
  * deleted or not committed yet), it stops at the next one with `rests` set, so that the caller can
  * do other work and continue later. */
 #define CURSOR_SKIP_MAX 128u
+
+/* What a cursor walks. The entries of one partition key are those of the last two together; see
+ * twins.c. */
+enum cursor_source { SOURCE_INDEX, SOURCE_TWIN, SOURCE_NAMESAKE };
+
 struct partition_cursor {
     struct partition *p;
+    const struct kvs_index_ops *ops;
     struct kvs_index_cursor at;
+    /* These run before `at`, and fetch entries and so many bytes of their items into the cache. */
+    struct kvs_index_cursor next_entries, next_items;
+    uint32_t fetched_size;
+    enum cursor_source source;
+    struct kvs_slice owner;
+    uint32_t tag; /* of the owner */
     uint32_t read, secondary, descending, valid;
-    uint32_t rests; /* stopped at an invisible entry: only `position` and the key are set */
+    uint32_t is_reversed; /* see cursor_range */
+    uint32_t rests;       /* stopped at an invisible entry: only `position` and the key are set */
     /* It rests at an item that may or may not exist (partition_undecided). A page must not pass
      * it. */
     uint32_t undecided;
@@ -575,12 +591,32 @@ struct cursor_range {
     uint32_t secondary_id; /* 0: the primary index, whose positions are names */
     uint32_t descending;
     struct kvs_slice low, high;
-    struct kvs_slice after; /* if it is given, the walk begins after it, in its direction */
+    struct kvs_slice after;  /* if it is given, the walk begins after it, in its direction */
+    uint32_t includes_after; /* or rather at it */
+    /* An item with several entries in the range is shown at the first one; or if this is set, at
+     * the last. */
+    uint32_t is_reversed;
+    uint32_t reads_values; /* a hint */
+    enum cursor_source source;
+    struct kvs_slice owner; /* the partition key, unless the source is SOURCE_INDEX */
 };
 
 void partition_seek_range(struct partition *p, const struct cursor_range *range, uint32_t read,
                           uint64_t now_ms, struct partition_cursor *ret_c);
 void partition_next(struct partition_cursor *c);
+
+/* A count that needs no visit of each item. */
+struct range_count {
+    struct kvs_slice through; /* if it is given, the range ends with this position */
+    uint32_t portion;
+    uint64_t count; /* out: what a cursor would find */
+    /* Out: if the range has more than `portion` entries, the position with which so many end. */
+    struct kvs_slice cut;
+};
+
+/* For an ascending range of a whole index. Returns 0 if only a cursor can count it. */
+int partition_count_range(struct partition *p, const struct cursor_range *range, uint32_t read,
+                          uint64_t now_ms, struct range_count *t);
 
 /* Calls fn for each key of an item in secondary indexes, grouped by index. It leaves compound
  * indexes out. p may be NULL if the item is a copy. */

@@ -20,7 +20,7 @@
 static void bury(struct partition *p, struct item *it)
 {
     if ((it->flags & (ITEM_TOMBSTONE | ITEM_SUPERSEDED)) == ITEM_TOMBSTONE) {
-        (void)p->conf.index->del(p->index, item_name(it));
+        names_del(p, it);
         counters_add(p, it, -1);
         item_drop(p, it);
     }

@@ -25,13 +25,23 @@ static struct kvs_slice composite(struct partition *p, uint32_t type, struct kvs
 
 static size_t entry_size(const struct entry *e)
 {
-    return sizeof *e + e->len;
+    return sizeof *e + (e->has_tag ? TAG_SIZE : 0u) + e->len;
 }
 
 static void entry_free(struct partition *p, struct entry *e)
 {
     p->entry_bytes -= entry_size(e);
     kvs_free(p->host, &storage_index, e, entry_size(e));
+}
+
+struct entry *secondary_entry(struct partition *p, const struct secondary *s, struct kvs_slice name,
+                              struct kvs_slice encoded)
+{
+    size_t prefix_len;
+    struct kvs_slice key = composite(p, s->def.type, encoded, name, &prefix_len);
+
+    /* If the entry exists, the scratch buffer has been large enough for its key before. */
+    return key.ptr == NULL ? NULL : p->conf.ordered->get(s->map, key);
 }
 
 int secondary_finds(struct partition *p, const struct secondary *s, const struct item *it,
@@ -45,7 +55,8 @@ int secondary_finds(struct partition *p, const struct secondary *s, const struct
 
 struct change {
     struct partition *p;
-    const struct item *it;
+    struct item *it;
+    struct item *copy;            /* for secondaries_move */
     const struct secondary *only; /* NULL: every index */
     const struct secondary *last; /* that of the previous key */
     uint32_t done, limit;
@@ -62,8 +73,7 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     const struct kvs_index_ops *ops = c->p->conf.ordered;
     struct kvs_slice key;
     struct entry *e;
-    size_t prefix_len;
-    void *old;
+    size_t prefix_len, tag_size = item_has_tag(c->it) ? TAG_SIZE : 0u;
 
     if (!is_changed(c, s)) {
         return 0;
@@ -77,19 +87,23 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     e = ops->get(s->map, key);
     if (e != NULL) {
         e->refs++;
+        e->item = c->it;
         c->done++;
         return 0;
     }
-    e = kvs_alloc(c->p->host, &storage_index, sizeof *e + key.len);
+    e = kvs_alloc(c->p->host, &storage_index, sizeof *e + tag_size + key.len);
     if (e == NULL) {
         return KVS_ENOMEM;
     }
     e->refs = 1;
+    e->item = c->it;
     e->len = (uint16_t)key.len;
-    e->prefix_len = (uint16_t)prefix_len;
-    memcpy(e->key, key.ptr, key.len);
+    e->prefix_len = prefix_len & 0x7fffu;
+    e->has_tag = tag_size > 0;
+    memcpy(e->bytes, item_name(c->it).ptr - tag_size, tag_size);
+    memcpy(e->bytes + tag_size, key.ptr, key.len);
     c->p->entry_bytes += entry_size(e);
-    if (ops->put(s->map, e, &old) != 0) {
+    if (entries_put(c->p, s, e) != 0) {
         entry_free(c->p, e);
         return KVS_ENOMEM;
     }
@@ -100,8 +114,6 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
 static int remove_one(void *arg, struct secondary *s, struct kvs_slice encoded)
 {
     struct change *c = arg;
-    struct kvs_slice key;
-    size_t prefix_len;
     struct entry *e;
 
     if (!is_changed(c, s)) {
@@ -110,15 +122,31 @@ static int remove_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     if (c->done++ == c->limit) {
         return 1; /* undo only the keys that were added */
     }
-    key = composite(c->p, s->def.type, encoded, item_name(c->it), &prefix_len);
-    e = key.ptr == NULL ? NULL : c->p->conf.ordered->get(s->map, key);
-    /* composite() cannot fail here: the scratch buffer has been large enough for this key
-     * before. */
+    e = secondary_entry(c->p, s, item_name(c->it), encoded);
+    if (e != NULL && e->item == c->it) {
+        e->item = NULL;
+    }
     if (e != NULL && --e->refs == 0) {
-        (void)c->p->conf.ordered->del(s->map, key);
+        entries_del(c->p, s, e);
         entry_free(c->p, e);
     }
     return 0;
+}
+
+static int move_one(void *arg, struct secondary *s, struct kvs_slice encoded)
+{
+    struct change *c = arg;
+    struct entry *e = is_changed(c, s) ? secondary_entry(c->p, s, item_name(c->it), encoded) : NULL;
+
+    if (e != NULL) {
+        e->item = c->copy;
+    }
+    return 0;
+}
+
+void secondaries_move(struct partition *p, struct item *it, struct item *copy)
+{
+    (void)secondaries_each(p, it, move_one, &(struct change){.p = p, .it = it, .copy = copy});
 }
 
 /* Counts a version in or out, in those indexes of the change that have left a value of it out. */
@@ -152,17 +180,17 @@ static int add_all(struct change *c, struct misfit *ret_misfit)
     return rc;
 }
 
-int secondaries_add(struct partition *p, const struct item *it, struct misfit *ret_misfit)
+int secondaries_add(struct partition *p, struct item *it, struct misfit *ret_misfit)
 {
     return add_all(&(struct change){.p = p, .it = it}, ret_misfit);
 }
 
-int secondary_add(struct partition *p, struct secondary *s, const struct item *it)
+int secondary_add(struct partition *p, struct secondary *s, struct item *it)
 {
     return add_all(&(struct change){.p = p, .it = it, .only = s}, NULL);
 }
 
-void secondaries_remove(struct partition *p, const struct item *it)
+void secondaries_remove(struct partition *p, struct item *it)
 {
     struct change c = {.p = p, .it = it, .limit = UINT32_MAX};
     struct key_visit v = {.p = p, .fn = remove_one, .arg = &c};
@@ -342,10 +370,15 @@ int explicit_encode(struct partition *p, const struct index_value *values, uint3
 
 static struct kvs_slice entry_key(void *arg, const void *entry)
 {
-    const struct entry *e = entry;
-
     (void)arg;
-    return kvs_slice(e->key, e->len);
+    return entry_position(entry);
+}
+
+static int is_any(void *arg, const void *entry)
+{
+    (void)arg;
+    (void)entry;
+    return 1;
 }
 
 static void secondary_drop(struct partition *p, struct secondary *s)
@@ -367,10 +400,13 @@ int secondaries_shed(struct partition *p, uint32_t max)
         if (c.entry == NULL) {
             p->dropped = s->next;
             ops->map_free(s->map);
+            if (s->twin != NULL) {
+                ops->map_free(s->twin);
+            }
             kvs_free(p->host, &storage_other, s, sizeof *s);
             return 1;
         }
-        (void)ops->del(s->map, entry_key(NULL, c.entry));
+        entries_del(p, s, c.entry);
         entry_free(p, c.entry);
     }
     return s != NULL;
@@ -404,6 +440,9 @@ static int secondary_new(struct partition *p, const struct secondary_def *def,
     if (s == NULL || p->conf.ordered->map_new(p->conf.ordered_self, &conf, &s->map) != 0) {
         kvs_free(p->host, &storage_other, s, sizeof *s);
         return kvs_err(err, KVS_ENOMEM, "index '%s': out of memory", def->name);
+    }
+    if (p->conf.ordered->rank_by != NULL) {
+        p->conf.ordered->rank_by(s->map, is_any);
     }
     s->def = *def;
     s->state = p->conf.index->count(p->index) == 0 ? BUILD_READY : BUILD_WAITS;

@@ -6,6 +6,7 @@
 
 #include "partition.h"
 
+struct entry;
 struct item;
 struct secondary;
 
@@ -56,16 +57,21 @@ int secondaries_each(struct partition *p, const struct item *it, secondary_key_f
 /* Adds the entries of a version to every index. A value that an index cannot hold is left out if
  * ret_misfit is NULL, and otherwise gives KVS_EINVAL. After that or KVS_ENOMEM, nothing has
  * changed. */
-int secondaries_add(struct partition *p, const struct item *it, struct misfit *ret_misfit);
-void secondaries_remove(struct partition *p, const struct item *it);
+int secondaries_add(struct partition *p, struct item *it, struct misfit *ret_misfit);
+void secondaries_remove(struct partition *p, struct item *it);
+/* The version has been copied to another place in memory. */
+void secondaries_move(struct partition *p, struct item *it, struct item *copy);
 /* Appends the values to b, as ids of indexes and encoded keys. Returns KVS_EINVAL, with *ret_detail
  * in the arena, if an index does not exist, has a path, or cannot hold a value. */
 int explicit_encode(struct partition *p, const struct index_value *values, uint32_t count,
                     struct kvs_buf *b, struct kvs_arena *arena, const char **ret_detail);
 void secondaries_free(struct partition *p);
 /* Adds the entries of a version to one index. After KVS_ENOMEM, nothing has changed. */
-int secondary_add(struct partition *p, struct secondary *s, const struct item *it);
+int secondary_add(struct partition *p, struct secondary *s, struct item *it);
 struct secondary *secondary_find(const struct partition *p, uint32_t id);
+/* The entry for this key of the item with this name, or NULL. */
+struct entry *secondary_entry(struct partition *p, const struct secondary *s, struct kvs_slice name,
+                              struct kvs_slice encoded);
 /* Whether the index has an entry for this key of a version. */
 int secondary_finds(struct partition *p, const struct secondary *s, const struct item *it,
                     struct kvs_slice encoded);

@@ -3,6 +3,7 @@
  * Layout of an item; see item.h. */
 #include "item.h"
 
+#include "kvs/hashing.h"
 #include "partition_private.h"
 
 #define EXTRA_MASK ((1u << EPOCH_NUMBER_BITS) - 1)
@@ -15,6 +16,12 @@ struct shared_value {
 static size_t own_value_size(size_t len)
 {
     return len < SHARED_SIZE_MIN ? len : sizeof(struct shared_value *);
+}
+
+uint32_t tag_of(struct kvs_slice partition_key)
+{
+    /* The seed differs from a table's, whose hash is similar for all keys of a partition. */
+    return (uint32_t)kvs_hash64(partition_key, UINT64_C(0x7477696e));
 }
 
 uint64_t item_expires_at(const struct item *it)
@@ -83,6 +90,7 @@ void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY
     ret->expires_at_ms = item_expires_at(it);
     ret->offset = item_offset(it);
     ret->epoch = 0;
+    ret->text_state = TEXT_UNKNOWN;
     ret->tombstone = (it->flags & ITEM_TOMBSTONE) != 0;
 }
 
@@ -160,8 +168,8 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs, struct e
                            : -1;
     size_t header_size =
         epoch_number >= 0 ? sizeof(struct narrow_header) : sizeof(struct wide_header);
-    size_t size = header_size + (parts->expires_at_ms != 0 ? 8 : 0) + name.len +
-                  (parts->indexes.len > 0 ? 2 + parts->indexes.len : 0) +
+    size_t size = header_size + (parts->expires_at_ms != 0 ? 8 : 0) + (alone ? 0 : TAG_SIZE) +
+                  name.len + (parts->indexes.len > 0 ? 2 + parts->indexes.len : 0) +
                   (type < 0 ? 1 + parts->content_type.len : 0) + own_value_size(parts->value.len);
     struct shared_value *shared;
     struct item *it = slabs == NULL ? NULL : slabs_alloc(slabs, size);
@@ -173,12 +181,17 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs, struct e
         return NULL;
     }
     p = header_write(it, parts, name.len, partition_key_len, epoch_number);
-    it->type = type < 0 ? 0 : (uint8_t)type;
+    it->type = (type < 0 ? 0u : (unsigned)type) % TYPE_MAX;
+    it->text_state = parts->text_state & 3u;
     it->flags = (uint8_t)(packed | (parts->tombstone ? ITEM_TOMBSTONE : 0));
     if (parts->expires_at_ms != 0) {
         it->flags |= ITEM_EXPIRES;
         kvs_put_u64(p, __builtin_bswap64(parts->expires_at_ms));
         p += sizeof(uint64_t);
+    }
+    if (!alone) {
+        kvs_put_u32(p, tag_of(parts->partition_key));
+        p += TAG_SIZE;
     }
     p = put(p, name);
     if (parts->indexes.len > 0) {

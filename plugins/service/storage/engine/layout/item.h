@@ -6,6 +6,8 @@
  *                 key. A narrow header holds the epoch's number in the partition's epoch_table
  *   [expiry]      8 bytes big-endian, if ITEM_EXPIRES. Expiry and name are adjacent, because
  *                 together they are the item's key in the expiry index
+ *   [tag]         4 bytes, if it has a partition key: a hash of that. Tag and name are its key in
+ *                 the twin of the primary index (twins.c)
  *   name          key and partition key: name.h
  *   [indexes]     u16 length and explicit secondary keys: (varint id, varint length, encoded)..
  *   [type]        u8 length and content type, if it is not interned
@@ -33,11 +35,13 @@
 #define ITEM_PACKED      128u /* it was allocated from the slabs */
 
 #define SHARED_SIZE_MIN 8192u
+#define TAG_SIZE        4u
 
 /* The beginning of a header. The functions below read the numbers that follow it. */
 struct item {
     uint8_t flags;
-    uint8_t type;                     /* number of the interned content type */
+    uint8_t type : 6;       /* number of the interned content type */
+    uint8_t text_state : 2; /* enum text_state of its value, which the first reader finds */
     uint16_t uses : 2, is_spared : 1; /* see evict.c, pack.c */
     uint16_t is_wide : 1;
     uint16_t extra : 12; /* the epoch's number; or if it is wide, the length of the partition key */
@@ -117,17 +121,29 @@ struct item_parts {
     uint64_t offset;
     uint32_t epoch; /* only for item_new; item_epoch reads it */
     uint32_t tombstone;
+    enum text_state text_state;  /* of the value */
     struct shared_value *shared; /* where the value was when it was read from an item, or NULL */
 };
 
+static inline int item_has_tag(const struct item *it)
+{
+    return item_partition_key_len(it) > 0;
+}
+
 static inline size_t item_name_at(const struct item *it)
 {
-    return (it->flags & ITEM_EXPIRES) != 0 ? 8 : 0;
+    return ((it->flags & ITEM_EXPIRES) != 0 ? 8u : 0u) + (item_has_tag(it) ? TAG_SIZE : 0u);
 }
 
 static inline struct kvs_slice item_name(const struct item *it)
 {
     return kvs_slice(item_data(it) + item_name_at(it), item_name_len(it));
+}
+
+/* Only for items with a tag. */
+static inline struct kvs_slice item_twin_key(const struct item *it)
+{
+    return kvs_slice(item_name(it).ptr - TAG_SIZE, TAG_SIZE + item_name_len(it));
 }
 
 /* Whether this version belongs into the expiry index while it is the newest. */
@@ -140,7 +156,7 @@ static inline int item_is_expiring(const struct item *it)
  * ITEM_EXPIRES. */
 static inline struct kvs_slice item_expiry_key(const struct item *it)
 {
-    return kvs_slice(item_data(it), 8u + item_name_len(it));
+    return kvs_slice(item_data(it), item_name_at(it) + item_name_len(it));
 }
 
 /* The size of key and partition key, as counted for limits. */
@@ -157,6 +173,7 @@ static inline void item_use(struct item *it)
     }
 }
 
+uint32_t tag_of(struct kvs_slice partition_key);
 uint64_t item_expires_at(const struct item *it); /* 0: never */
 size_t item_size(const struct item *it);         /* its memory, with the value */
 size_t item_own_size(const struct item *it);     /* size of its allocation */

@@ -68,7 +68,8 @@ static void move(struct partition *p, struct item *it)
         return;
     }
     memcpy(copy, it, item_own_size(it));
-    (void)p->conf.index->put(p->index, copy, &old); /* replacing never fails */
+    (void)names_put(p, copy, &old); /* replacing never fails */
+    secondaries_move(p, it, copy);
     expiry_replace(p, it, copy);
     expiry_settle(p);
     slabs_free(p->slabs, it, item_own_size(it));

@@ -3,17 +3,22 @@
  * Posts what a partition holds to the account of its server; see posting.h. */
 #include "partition_private.h"
 
+static uint64_t twin_memory(const struct partition *p, const struct kvs_index_map *twin)
+{
+    return twin == NULL ? 0 : p->conf.ordered->memory(twin);
+}
+
 static uint64_t maps_memory(const struct partition *p)
 {
     const struct kvs_index_ops *ordered = p->conf.ordered;
-    uint64_t bytes = p->conf.index->memory(p->index);
+    uint64_t bytes = p->conf.index->memory(p->index) + twin_memory(p, p->twin);
 
     bytes += p->expiry == NULL ? 0 : ordered->memory(p->expiry);
     for (uint32_t i = 0; i < p->secondary_count; i++) {
-        bytes += ordered->memory(p->secondaries[i]->map);
+        bytes += ordered->memory(p->secondaries[i]->map) + twin_memory(p, p->secondaries[i]->twin);
     }
     for (const struct secondary *s = p->dropped; s != NULL; s = s->next) {
-        bytes += ordered->memory(s->map);
+        bytes += ordered->memory(s->map) + twin_memory(p, s->twin);
     }
     return bytes;
 }
