@@ -2,6 +2,10 @@
  *
  * Writes JSON directly into a buffer, since most responses are JSON; see kvs/support.h. Text that
  * needs no escapes is copied in one piece. */
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
+
 #include "kvs/support.h"
 
 static const char HEX[] = "0123456789abcdef";
@@ -12,7 +16,7 @@ static int needs_escape(unsigned char c)
     return c < 0x20 || c == '"' || c == '\\' || c == 0x7f;
 }
 
-static size_t escape(unsigned char c, char out[6])
+static inline size_t escape(unsigned char c, char out[6])
 {
     static const char SHORT[][2] = {{'"', '"'},  {'\\', '\\'}, {'\b', 'b'}, {'\f', 'f'},
                                     {'\n', 'n'}, {'\r', 'r'},  {'\t', 't'}};
@@ -63,23 +67,54 @@ static size_t plain_prefix(struct kvs_slice text)
     return text.len - i < BLOCK && is_plain(p + i, text.len - i) ? text.len : i;
 }
 
-/* Writes the contents of a JSON string. The first `from` bytes need no escape. */
+#ifdef __SSE2__
+/* Writes one block. It reads and may overwrite up to another block beyond. Returns the end. */
+static inline char *block_escape(char *to, const char *p)
+{
+    __m128i x = _mm_loadu_si128((const void *)p);
+    __m128i marks = _mm_cmpeq_epi8(_mm_min_epu8(x, _mm_set1_epi8(0x1f)), x);
+    uint32_t done = 0;
+
+    marks = _mm_or_si128(marks, _mm_cmpeq_epi8(x, _mm_set1_epi8('"')));
+    marks = _mm_or_si128(marks, _mm_cmpeq_epi8(x, _mm_set1_epi8('\\')));
+    marks = _mm_or_si128(marks, _mm_cmpeq_epi8(x, _mm_set1_epi8(0x7f)));
+    for (uint32_t rest = (uint32_t)_mm_movemask_epi8(marks); rest != 0; rest &= rest - 1) {
+        uint32_t at = (uint32_t)__builtin_ctz(rest);
+
+        memcpy(to, p + done, BLOCK);
+        to += at - done;
+        to += escape((unsigned char)p[at], to);
+        done = at + 1;
+    }
+    memcpy(to, p + done, BLOCK);
+    return to + BLOCK - done;
+}
+#endif
+
+#define PIECE 512u /* bytes that are escaped at a time; a multiple of the block size */
+
+/* Writes the contents of a JSON string. The first `from` bytes need no escape. It does not write
+ * directly into the buffer, which would then grow for the worst case. */
 static void put_escaped(struct kvs_buf *b, struct kvs_slice text, size_t from)
 {
-    size_t begun = 0;
+    const char *p = text.ptr + from, *end = text.ptr + text.len;
 
-    for (size_t i = from; i < text.len; i++) {
-        unsigned char c = (unsigned char)text.ptr[i];
+    kvs_buf_append(b, text.ptr, from);
+    while (p < end) {
+        const char *stop = (size_t)(end - p) > PIECE ? p + PIECE : end;
+        char piece[6 * PIECE + BLOCK], *to = piece;
 
-        if (KVS_UNLIKELY(needs_escape(c))) {
-            char out[6];
-
-            kvs_buf_append(b, text.ptr + begun, i - begun);
-            kvs_buf_append(b, out, escape(c, out));
-            begun = i + 1;
+#ifdef __SSE2__
+        for (; p < stop && (size_t)(end - p) >= (size_t)2 * BLOCK; p += BLOCK) {
+            to = block_escape(to, p);
         }
+#endif
+        for (; p < stop; p++) {
+            *to = *p;
+            to += needs_escape((unsigned char)*p) ? escape((unsigned char)*p, to) : 1;
+        }
+        kvs_buf_append(b, piece, (size_t)(to - piece));
     }
-    kvs_buf_append(b, text.ptr + begun, text.len - begun);
 }
 
 /* Writes `prefix`, the text and the closing quote. The first `plain` bytes need no escape. */

@@ -141,6 +141,31 @@ static size_t escape_decode(const char *p, const char *end, int is_document, cha
     return used;
 }
 
+/* Decodes whole blocks while there is room for them, up to the first escape other than \", which
+ * is the usual one. Advances *at, and returns the number of bytes written. */
+static inline size_t unescape_quotes(const char **at, const char *close, char *to, size_t size)
+{
+    const char *p = *at;
+    size_t n = 0;
+
+    while (close - p > BLOCK_SIZE + 1 && n + BLOCK_SIZE < size) {
+        int count = plain_count(p);
+
+        memcpy(to + n, p, BLOCK_SIZE);
+        n += (size_t)count;
+        p += count;
+        if (count < BLOCK_SIZE) {
+            if (p[0] != '\\' || p[1] != '"') {
+                break;
+            }
+            to[n++] = '"';
+            p += 2;
+        }
+    }
+    *at = p;
+    return n;
+}
+
 /* Decodes the text between the quotes into to[size]. *ret_len is the whole length, even if the text
  * does not fit. Returns NULL, or the position of an invalid escape. */
 static const char *unescape(const char *p, const char *close, int is_document, char *to,
@@ -149,10 +174,15 @@ static const char *unescape(const char *p, const char *close, int is_document, c
     size_t n = 0;
 
     while (p < close) {
-        const char *esc = memchr(p, '\\', (size_t)(close - p));
-        size_t plain = (size_t)((esc == NULL ? close : esc) - p), len, used;
+        const char *esc;
+        size_t plain, len, used;
         char decoded[4];
 
+        if (n < size) {
+            n += unescape_quotes(&p, close, to + n, size - n);
+        }
+        esc = memchr(p, '\\', (size_t)(close - p));
+        plain = (size_t)((esc == NULL ? close : esc) - p);
         if (n < size) {
             memcpy(to + n, p, plain < size - n ? plain : size - n);
         }
@@ -224,7 +254,7 @@ static __attribute__((noinline)) int string_rest(struct kvs_json_reader *r, cons
     const char *from = r->at;
     int escapes = 0, high = 0;
 
-    for (; p < r->end; p++) {
+    for (; p < r->end; p = skip_plain(p + 1, r->end)) {
         uint8_t c = class_of((unsigned char)*p);
 
         if (KVS_LIKELY(c == PLAIN)) {

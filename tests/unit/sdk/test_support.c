@@ -136,6 +136,38 @@ static void test_buf__nothing_wanted_of_nothing__is_room(void **state)
     kvs_buf_fini(&b);
 }
 
+/* Long strings are escaped and decoded by blocks, so each length and density is tried. */
+static void test_json__escapes_anywhere__come_back(void **state)
+{
+    static const char ODD[] = "\"\"\"\\\n\x01\x1f\x7f";
+    uint32_t random = 1;
+    struct kvs_buf b;
+
+    kvs_buf_init(&b, kvs_mock_host(*state), &TAG);
+    for (size_t len = 0; len < 1200; len++) {
+        char text[1200], back[1200];
+        struct kvs_json_reader r;
+        struct kvs_json_value v;
+        size_t back_len;
+
+        for (size_t i = 0; i < len; i++) {
+            random = random * 1103515245u + 12345u;
+            text[i] = ODD[random >> 29];
+            if ((random >> 16) % (1 + len % 40) != 0) {
+                text[i] = 'a';
+            }
+        }
+        kvs_buf_clear(&b);
+        kvs_json_str(&b, kvs_slice(text, len));
+        kvs_json_begin(&r, kvs_buf_slice(&b), NULL);
+        assert_int_equal(kvs_json_read(&r, &v), 0);
+        assert_int_equal(kvs_json_end(&r), 0);
+        assert_int_equal(kvs_json_unescape(v.text, back, len, &back_len), 0);
+        assert_true(kvs_slice_eq(kvs_slice(back, back_len), kvs_slice(text, len)));
+    }
+    kvs_buf_fini(&b);
+}
+
 /* JSON strings are escaped as RFC 8259 requires. Bytes that are not UTF-8 become base64. */
 static void test_json__odd_bytes__escaped_or_base64(void **state)
 {
@@ -546,6 +578,8 @@ int main(void)
         cmocka_unit_test(test_units__parse_and_print__round_trip),
         cmocka_unit_test_setup_teardown(test_percent__any_byte__round_trips, make_host, free_host),
         cmocka_unit_test_setup_teardown(test_json__odd_bytes__escaped_or_base64, make_host,
+                                        free_host),
+        cmocka_unit_test_setup_teardown(test_json__escapes_anywhere__come_back, make_host,
                                         free_host),
         cmocka_unit_test_setup_teardown(test_base64__all_lengths__round_trip, make_host, free_host),
         cmocka_unit_test_setup_teardown(test_buf__nothing_wanted_of_nothing__is_room, make_host,
