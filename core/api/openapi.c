@@ -145,6 +145,8 @@ static void put_content(struct kvs_buf *b, const char *types, const char *schema
                            "\"schema\":{\"type\":\"string\",\"description\":\"One JSON value per "
                            "line: the elements of %s.\"}",
                            schema);
+        } else if (kvs_slice_eq_str(kvs_slice(p, n), KVS_MEDIA_LEAN)) {
+            kvs_buf_printf(b, "\"schema\":%s", schema_of_any(kvs_slice(p, n)));
         } else if (schema != NULL) {
             kvs_buf_printf(b, "\"schema\":{\"$ref\":\"#/components/schemas/%s\"}", schema);
         } else if (!any && strchr(types, '*') != NULL) {

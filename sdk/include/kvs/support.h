@@ -79,6 +79,9 @@ void kvs_text_plain(struct kvs_buf *out, struct kvs_slice bytes);
  * err->os_errno. Plugins must not use it, since they access files through the host. */
 int kvs_text_read(struct kvs_buf *out, const char *path, size_t size_max, struct kvs_error *err);
 
+/* The content type of the lean form; see sdk/client/protocol.md. */
+#define KVS_MEDIA_LEAN "application/vnd.kvs.lean"
+
 /* ---- JSON text ------------------------------------------------------------------------------- */
 
 /* Appends a JSON string with its quotes. The text must be UTF-8 (kvs_utf8_valid); control

@@ -4,6 +4,7 @@
 #ifndef STORAGE_API_H
 #define STORAGE_API_H
 
+#include "api/lean.h"
 #include "following.h"
 #include "reach/reach.h"
 
@@ -29,9 +30,18 @@ int item_is_in_pieces(const struct item_view *item);
 /* The same, with the member "json" in place of "value". */
 void render_selected(struct kvs_buf *b, struct partition *p, const struct item_view *item,
                      struct kvs_slice selected);
+/* Writes a row of the lean form. `selected` takes the place of the value, unless its ptr is NULL. */
+void render_lean_item(struct kvs_buf *b, struct partition *p, const struct item_view *item,
+                      struct kvs_slice selected, int with_value);
+/* Writes the members that describe an item in the lean form, except for its names and version.
+ * Returns the value that `size` announces. */
+struct kvs_slice render_lean_members(struct kvs_buf *b, struct partition *p,
+                                     const struct item_view *item, struct kvs_slice selected,
+                                     int with_value);
+enum value_form { VALUE_OMITTED, VALUE_IN_JSON, VALUE_LEAN };
 /* Writes a change: {"partition":..,"kind":"put","key":..,..} */
 void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
-                   const struct log_change *c, int with_value);
+                   const struct log_change *c, enum value_form form);
 /* Describes why an operation failed. `limit` is the size that its value or the response exceeds. */
 void problem_of(const struct write_op *op, uint64_t limit, struct kvs_problem *ret,
                 const char **ret_detail);
@@ -41,9 +51,9 @@ int version_parse(struct kvs_slice text, struct version *ret);
 int text_is_media(struct kvs_slice text, const char *type);
 /* Why a put must be refused whose content type is JSON and whose value is not; otherwise NULL. */
 const char *json_flaw(struct kvs_arena *arena, const struct write_op *op);
-/* Whether the `Accept` header prefers NDJSON to JSON. If both have the same weight, the first one
- * counts. */
-int accepts_ndjson(struct kvs_slice accept);
+enum accepted { ACCEPTS_JSON, ACCEPTS_NDJSON, ACCEPTS_LEAN };
+/* The form that the `Accept` header prefers. Of those with the same weight, the first one counts. */
+enum accepted accepted_form(struct kvs_slice accept);
 
 /* ---- forms.c --------------------------------------------------------------------------------- */
 
@@ -323,7 +333,8 @@ enum {
     BATCH_MAX_BYTES,
     BATCH_IDEMPOTENCY_KEY,
     BATCH_MAP_VERSION,
-    BATCH_RESTORE
+    BATCH_ACCEPT,
+    BATCH_RESTORE /* must be last */
 };
 enum {
     TRANSACTION_MAX_BYTES,

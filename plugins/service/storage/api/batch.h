@@ -37,10 +37,16 @@ struct operation {
     struct write_op op;
     const struct named_table *table; /* only in a transaction */
     uint32_t partition, position;    /* position: index within its group */
-    uint32_t begin;        /* S7: the place at which the first slice of its group begins */
-    struct group *group;   /* NULL if the operation is invalid */
-    const char *wrong;     /* why it is invalid, or NULL */
-    struct kvs_slice text; /* the operation as written in the body */
+    uint32_t begin;         /* S7: the place at which the first slice of its group begins */
+    struct group *group;    /* NULL if the operation is invalid */
+    const char *wrong;      /* why it is invalid, or NULL */
+    struct kvs_slice text;  /* the operation as written in the body */
+    struct kvs_slice value; /* what its result announces in the lean form */
+};
+
+/* A result as received from another server. */
+struct away_result {
+    struct kvs_slice json, value; /* the value is empty, except in the lean form */
 };
 
 /* The operations of one partition. */
@@ -66,9 +72,8 @@ struct group {
      * sent again. */
     int rc;
     /* For a partition that another server leads. */
-    struct away away; /* used if away.call.peer is not NULL */
-    /* [wb.count] JSON as received from that server; NULL if there are no results. */
-    struct kvs_slice *results;
+    struct away away;            /* used if away.call.peer is not NULL */
+    struct away_result *results; /* [wb.count]; NULL if there are none */
 };
 
 struct batch_loop {
@@ -96,6 +101,7 @@ struct batch_request {
     uint32_t has_begun;       /* a group was cut, so the request cannot start again elsewhere */
     struct batch_loop *loops; /* [loop_count] */
     uint32_t count, group_count, table_id, ndjson, atomic, acks;
+    uint32_t is_lean;               /* the response has the lean form, unless it is a transaction */
     uint32_t is_transaction;        /* it is atomic, and the cluster knows transactions */
     uint32_t names_tables;          /* its operations do, so it has no table of its own */
     struct named_table *tables;     /* of a transaction; the first operation's is the last */
@@ -114,6 +120,8 @@ struct batch_request {
     struct reading *reading; /* state of the parser */
     struct kvs_buf out;      /* the response */
     uint32_t rendered;       /* number of results written to `out` */
+    uint32_t attached;       /* number of operations whose values follow these, in the lean form */
+    uint64_t values_bytes;   /* of all the values that the results announce */
 };
 
 /* Allocates memory for the operations, if the server has room for it. A transport may have made

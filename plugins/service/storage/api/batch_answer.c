@@ -86,7 +86,19 @@ static int failure(const struct group *g, const struct write_op *op)
     return g->rc != 0 ? g->rc : op->failed;
 }
 
-static void render_result(struct batch_request *b, struct kvs_buf *out, const struct operation *o)
+/* Writes the result of a get in the lean form, and returns the value that it announces. */
+static struct kvs_slice render_lean_get(struct kvs_buf *out, const struct write_op *op)
+{
+    struct kvs_slice value;
+
+    kvs_buf_append_str(out, "{\"status\":200");
+    render_version_member(out, op->got.version);
+    value = render_lean_members(out, NULL, &op->got, op->selected, 1);
+    kvs_buf_append_str(out, "}");
+    return value;
+}
+
+static void render_result(struct batch_request *b, struct kvs_buf *out, struct operation *o)
 {
     struct kvs_problem problem;
     const struct write_op *op;
@@ -102,10 +114,15 @@ static void render_result(struct batch_request *b, struct kvs_buf *out, const st
     }
     op = &g->wb.ops[o->position];
     if (g->results != NULL) { /* from another server, which has updated its own metrics */
-        kvs_buf_append(out, g->results[o->position].ptr, g->results[o->position].len);
+        const struct away_result *result = &g->results[o->position];
+
+        kvs_buf_append(out, result->json.ptr, result->json.len);
+        o->value = result->value;
     } else if (failure(g, op) != 0) {
         problem = write_problem(failure(g, op), 1, &detail);
         render_problem(out, &b->req->arena, &problem, detail, NONE);
+    } else if (b->is_lean && op->result == WRITE_GOT && !item_is_in_pieces(&op->got)) {
+        o->value = render_lean_get(out, op);
     } else {
         if (op->result == WRITE_BAD_INDEX) {
             figures_not_indexed(b->svc);
@@ -121,25 +138,27 @@ static size_t least_size(const struct operation *o)
     const struct group *g = o->group;
 
     return g == NULL            ? 0
-           : g->results != NULL ? g->results[o->position].len
+           : g->results != NULL ? g->results[o->position].json.len
                                 : g->wb.ops[o->position].got.value.len;
 }
 
 /* Writes the result of one operation. If a get does not fit into the response, writes an error
  * instead: the engine has limited the size of the values, but they grow when they are converted to
  * JSON. */
-static void render_one(struct batch_request *b, struct kvs_buf *out, const struct operation *o)
+static void render_one(struct batch_request *b, struct kvs_buf *out, struct operation *o)
 {
     static const struct write_op NO_ROOM = {.kind = WRITE_GET, .result = WRITE_NO_ROOM};
     int is_get = o->op.kind == WRITE_GET;
     size_t len = out->len;
 
-    if (!is_get || len + least_size(o) <= b->max_bytes) {
+    if (!is_get || len + b->values_bytes + least_size(o) <= b->max_bytes) {
         render_result(b, out, o);
-        if (!is_get || out->len <= b->max_bytes) {
+        if (!is_get || out->len + b->values_bytes + o->value.len <= b->max_bytes) {
+            b->values_bytes += o->value.len;
             return;
         }
         out->len = len;
+        o->value.len = 0;
     }
     result_render(out, &b->req->arena, &NO_ROOM, b->max_bytes);
 }
@@ -232,8 +251,9 @@ static void complete(struct batch_request *b)
 
 static void answer_results(struct batch_request *b)
 {
-    kvs_buf_append_str(&b->out, b->ndjson ? "" : "]\n");
-    kvs_respond_buf(b->req, 200, b->ndjson ? NDJSON : "application/json", &b->out);
+    const char *type = b->ndjson ? NDJSON : "application/json";
+
+    kvs_respond_buf(b->req, 200, b->is_lean ? KVS_MEDIA_LEAN : type, &b->out);
     if (b->req->response.status != 200) {
         /* kvs_respond_buf has reported that nothing was applied, which is wrong here. */
         kvs_problem(
@@ -241,6 +261,31 @@ static void answer_results(struct batch_request *b)
             &(struct kvs_problem){.status = 507, .code = "no_memory", .outcome = outcome_of(b)},
             "out of memory while writing the results: see `outcome`");
     }
+}
+
+static int has_lines(const struct batch_request *b)
+{
+    return b->ndjson && !b->is_lean;
+}
+
+/* Writes as many of the values of the lean form as one slice allows. */
+static void attach_on(struct kvs_task *task)
+{
+    struct batch_request *b = KVS_CONTAINER_OF(task, struct batch_request, later);
+    size_t size = b->out.len + 4 * (size_t)BATCH_SLICE_SIZE; /* copying is faster than escaping */
+
+    for (; b->values_bytes > 0 && b->out.len < size; b->attached++) {
+        struct kvs_slice value = b->ops[b->attached].value;
+
+        kvs_buf_append(&b->out, value.ptr, value.len);
+        b->values_bytes -= value.len;
+    }
+    if (b->values_bytes > 0) {
+        batch_later(b, attach_on);
+        return;
+    }
+    answer_results(b);
+    complete(b);
 }
 
 /* Writes as many results as one slice allows. */
@@ -251,16 +296,17 @@ static void render_on(struct kvs_task *task)
     size_t size = b->out.len + BATCH_SLICE_SIZE;
 
     for (; b->rendered < b->count && b->rendered < until && b->out.len < size; b->rendered++) {
-        kvs_buf_append_str(&b->out, b->rendered == 0 || b->ndjson ? "" : ",");
+        kvs_buf_append_str(&b->out, b->rendered == 0 || has_lines(b) ? "" : ",");
         render_one(b, &b->out, &b->ops[b->rendered]);
-        kvs_buf_append_str(&b->out, b->ndjson ? "\n" : "");
+        kvs_buf_append_str(&b->out, has_lines(b) ? "\n" : "");
     }
     if (b->rendered < b->count) {
         batch_later(b, render_on);
         return;
     }
-    answer_results(b);
-    complete(b);
+    kvs_buf_append_str(&b->out, has_lines(b) ? "" : "]\n");
+    (void)kvs_buf_reserve(&b->out, b->values_bytes);
+    attach_on(task);
 }
 
 /* A buffer that grows is copied each time, which would need more memory than was reserved. */
@@ -284,6 +330,6 @@ void batch_answer(struct batch_request *b)
     }
     kvs_buf_init(&b->out, b->svc->host, &batch_memory);
     out_size(b);
-    kvs_buf_append_str(&b->out, b->ndjson ? "" : "[");
+    kvs_buf_append_str(&b->out, has_lines(b) ? "" : "[");
     render_on(&b->later);
 }

@@ -9,30 +9,58 @@
 
 #include "api/batch.h"
 
+/* Reads the members of a result, and sets *ret_size to the size of the value that it announces. */
+static int result_read(struct kvs_json_reader *r, uint64_t *ret_size)
+{
+    struct kvs_json_value v;
+    struct kvs_slice name;
+    uint32_t n = 0;
+    int more;
+
+    *ret_size = 0;
+    if (kvs_json_read(r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
+        return KVS_EPEER;
+    }
+    while ((more = kvs_json_member(r, &n, &name)) > 0) {
+        if (kvs_json_read(r, &v) != 0 || kvs_json_skip_document(r, &v) != 0) {
+            return KVS_EPEER;
+        }
+        if (kvs_slice_eq_str(name, "size") && kvs_u64_parse(v.text, ret_size) != 0) {
+            return KVS_EPEER;
+        }
+    }
+    return more == 0 ? 0 : KVS_EPEER;
+}
+
+/* The reply is JSON, or has the lean form. Both begin with one line of JSON. */
 static int results_take(struct group *g, struct kvs_slice reply)
 {
-    struct kvs_slice *results;
+    struct away_result *results = kvs_arena_alloc(&g->arena, (g->wb.count + 1) * sizeof *results);
+    const char *copy = kvs_arena_strdup(&g->arena, reply), *values;
     struct kvs_json_reader r;
     struct kvs_json_value v;
-    char *copy = kvs_arena_strdup(&g->arena, reply);
     uint32_t n = 0, at = 0;
 
-    results = kvs_arena_alloc(&g->arena, (g->wb.count + 1) * sizeof *results);
     if (copy == NULL || results == NULL) {
         return KVS_EPEER; /* the operations took effect, but their results are lost */
     }
-    kvs_json_begin(&r, kvs_slice(copy, reply.len), &g->arena);
+    values = memchr(copy, '\n', reply.len);
+    values = values == NULL ? copy + reply.len : values + 1;
+    kvs_json_begin(&r, kvs_slice(copy, (size_t)(values - copy)), NULL);
     if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_ARRAY) {
         return KVS_EPEER;
     }
     while (kvs_json_element(&r, &n) > 0) {
         const char *begin = r.at;
+        uint64_t size;
 
-        if (at == g->wb.count || kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT ||
-            kvs_json_skip_document(&r, &v) != 0) {
+        if (at == g->wb.count || result_read(&r, &size) != 0 ||
+            size > (uint64_t)(copy + reply.len - values)) {
             return KVS_EPEER;
         }
-        results[at++] = kvs_slice(begin, (size_t)(r.at - begin));
+        results[at++] =
+            (struct away_result){kvs_slice(begin, (size_t)(r.at - begin)), kvs_slice(values, size)};
+        values += size;
     }
     g->results = at == g->wb.count ? results : NULL;
     return g->results == NULL ? KVS_EPEER : 0;
@@ -108,7 +136,7 @@ void group_send_away(struct group *g)
     struct kvs_call *call = &g->away.call;
     const struct kvs_request *req = g->b->req;
     struct kvs_call_arg *args =
-        kvs_arena_alloc(&g->arena, (KVS_ARRAY_COUNT(PASSED) + 4) * sizeof *args);
+        kvs_arena_alloc(&g->arena, (KVS_ARRAY_COUNT(PASSED) + 5) * sizeof *args);
     const char *hash = kvs_arena_printf(&g->arena, "%" PRIu64, g->b->hash);
     struct kvs_slice shape = shape_of(g);
     const char *shape_size = kvs_arena_printf(&g->arena, "%zu", shape.len);
@@ -124,6 +152,10 @@ void group_send_away(struct group *g)
             args[call->arg_count++] =
                 (struct kvs_call_arg){req->method->params[PASSED[i]].name, kvs_arg(req, PASSED[i])};
         }
+    }
+    if (g->b->is_lean) {
+        args[call->arg_count++] = (struct kvs_call_arg){req->method->params[BATCH_ACCEPT].name,
+                                                        kvs_slice_str(KVS_MEDIA_LEAN)};
     }
     if (g->wb.idempotency_key.ptr != NULL) {
         args[call->arg_count++] = (struct kvs_call_arg){

@@ -35,7 +35,8 @@ struct query {
     uint32_t is_from_any; /* read=any, so it waits for no transaction */
     uint64_t naming;
     uint32_t table_id, first_id, with_value, read, ndjson, single, partition;
-    uint32_t counts; /* J7: it returns the number of the matches instead of them */
+    uint32_t is_lean; /* its rows may have their values in front; see lean.h */
+    uint32_t counts;  /* J7: it returns the number of the matches instead of them */
     uint64_t now_ms, hash;
     struct amount page; /* the limits of a page */
     /* Bounds: keys for a list, positions for an index query; ptr is NULL if there is none. */
@@ -94,9 +95,10 @@ struct share {
     uint32_t loop;
     int owner; /* as from owner_of */
     uint32_t partition_count;
-    const char *peer;     /* the address of another server */
-    struct away away;     /* the call to it */
-    struct kvs_buf asked; /* the body of that call */
+    const char *peer;            /* the address of another server */
+    struct away away;            /* the call to it */
+    struct kvs_buf asked;        /* the body of that call */
+    struct kvs_call_arg args[2]; /* and its arguments */
     /* What it may read since it was last asked, and what it has. */
     struct amount quota, filled;
     uint32_t is_short;   /* the merge has run out of its rows, so it is asked again */

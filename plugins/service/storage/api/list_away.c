@@ -18,7 +18,8 @@
  *   in both:
  *   u32  number of partitions, u32 each
  *
- * A limit of ~0 means that there is none. Without a limit for the items, they are only counted. */
+ * A limit of ~0 means that there is none. Without a limit for the items, they are only counted.
+ * With the argument LEAN_ARG, rows may have the lean form (lean.h). Servers of 0.10.0 ignore it. */
 #include <stdio.h>
 
 #include "api/list.h"
@@ -27,6 +28,7 @@
 #define VERSION_FORMS 3u
 #define ANSWER_SIZE   8u
 #define ROW_SIZE_MIN  8u
+#define LEAN_ARG      "lean"
 
 /* ---- asking another server ------------------------------------------------------------------- */
 
@@ -170,11 +172,13 @@ void share_ask(struct share *sh)
         return;
     }
     naming_tell(l->q.naming, &a->naming);
+    sh->args[0] = a->naming.arg;
+    sh->args[1] = (struct kvs_call_arg){LEAN_ARG, kvs_slice_str("true")};
     a->answered = on_answer;
     a->call = (struct kvs_call){.peer = sh->peer,
                                 .method = "items.share",
-                                .args = &a->naming.arg,
-                                .arg_count = 1,
+                                .args = sh->args,
+                                .arg_count = l->q.is_lean ? 2 : 1,
                                 .body = kvs_buf_slice(&sh->asked),
                                 .content_type = "application/octet-stream"};
     gather_away(l->svc, a);
@@ -328,6 +332,7 @@ void items_share(void *self, struct kvs_request *req)
         share_refuse(s, req, version, SHARE_NOT_LEADER);
         return;
     }
+    q.is_lean = req->param != NULL && req->param(req, LEAN_ARG, 0).ptr != NULL;
     l = list_new(s, req, t, &q);
     if (l == NULL) {
         return;

@@ -169,11 +169,24 @@ static void put_items(const struct list *l, const struct page *page, struct kvs_
     for (size_t i = 0; i < count; i++) {
         struct kvs_slice json = row_json(rows[i].share, rows[i].row);
 
+        (void)lean_value_take(&json); /* see put_values */
         kvs_buf_append_str(b, i > 0 && !l->q.ndjson ? "," : "");
         kvs_buf_append(b, json.ptr, json.len);
         kvs_buf_append_str(b, l->q.ndjson ? "\n" : "");
     }
     kvs_buf_append_str(b, l->q.ndjson ? "" : "]");
+}
+
+/* In the lean form, they follow the JSON. */
+static void put_values(const struct page *page, struct kvs_buf *b)
+{
+    const struct page_row *rows = (const struct page_row *)(const void *)page->rows.ptr;
+
+    for (size_t i = 0; i < page->rows.len / sizeof *rows; i++) {
+        struct kvs_slice row = row_json(rows[i].share, rows[i].row), value = lean_value_take(&row);
+
+        kvs_buf_append(b, value.ptr, value.len);
+    }
 }
 
 static const char *next_make(struct list *l, const struct page *page)
@@ -237,5 +250,10 @@ void page_respond(struct list *l, const struct page *page)
         put_members(l, page, next, &b);
     }
     kvs_response_header(req, "Vary", "Accept");
-    kvs_respond_buf(req, 200, l->q.ndjson ? NDJSON : "application/json", &b);
+    if (l->q.is_lean) {
+        put_values(page, &b);
+        kvs_respond_buf(req, 200, KVS_MEDIA_LEAN, &b);
+    } else {
+        kvs_respond_buf(req, 200, l->q.ndjson ? NDJSON : "application/json", &b);
+    }
 }

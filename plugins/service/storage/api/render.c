@@ -64,23 +64,30 @@ static uint32_t weight_of(struct kvs_slice range)
     return weight;
 }
 
-int accepts_ndjson(struct kvs_slice accept)
+enum accepted accepted_form(struct kvs_slice accept)
 {
+    static const struct {
+        const char *type;
+        enum accepted form;
+    } RANGES[] = {{KVS_MEDIA_LEAN, ACCEPTS_LEAN},
+                  {NDJSON, ACCEPTS_NDJSON},
+                  {"application/json", ACCEPTS_JSON},
+                  {"application/*", ACCEPTS_JSON},
+                  {"*/*", ACCEPTS_JSON}};
+    enum accepted form = ACCEPTS_JSON;
     uint32_t best = 0;
-    int ndjson = 0;
 
     while (accept.len > 0) {
         struct kvs_slice range = kvs_list_next(&accept, ',');
-        int is_ndjson = text_is_media(range, NDJSON);
 
-        if ((is_ndjson || text_is_media(range, "application/json") ||
-             text_is_media(range, "application/*") || text_is_media(range, "*/*")) &&
-            weight_of(range) > best) {
-            best = weight_of(range);
-            ndjson = is_ndjson;
+        for (size_t i = 0; i < KVS_ARRAY_COUNT(RANGES); i++) {
+            if (text_is_media(range, RANGES[i].type) && weight_of(range) > best) {
+                best = weight_of(range);
+                form = RANGES[i].form;
+            }
         }
     }
-    return ndjson;
+    return form;
 }
 
 /* ---- items ----------------------------------------------------------------------------------- */
@@ -113,7 +120,8 @@ const char *json_flaw(struct kvs_arena *arena, const struct write_op *op)
 
 struct indexes {
     struct kvs_buf *b;
-    const char *last; /* name of the previous value's index */
+    const char *opening; /* what comes before the first index */
+    const char *last;    /* name of the previous value's index */
 };
 
 /* Adds a value of an index. Values of the same index follow each other, first those given
@@ -125,7 +133,7 @@ static void put_index(void *arg, const struct item_index *key)
     struct kvs_slice value = secondary_decode(key->type, key->encoded, text);
 
     if (key->name != x->last) {
-        kvs_buf_append_str(x->b, x->last == NULL ? "" : "],");
+        kvs_buf_append_str(x->b, x->last == NULL ? x->opening : "],");
         kvs_json_str(x->b, kvs_slice_str(key->name));
         kvs_buf_append_str(x->b, ":[");
     } else {
@@ -168,13 +176,30 @@ void render_version_member(struct kvs_buf *b, struct version version)
     }
 }
 
+/* Faster than kvs_buf_printf, which matters when every change is archived. */
+static void put_number(struct kvs_buf *b, const char *before, uint64_t n)
+{
+    kvs_buf_append_str(b, before);
+    kvs_json_u64(b, n);
+}
+
+static void put_content_type(struct kvs_buf *b, struct kvs_slice type)
+{
+    kvs_buf_append_str(b, ",\"content_type\":");
+    kvs_json_str(b, type);
+}
+
+static struct kvs_slice content_type_of(const struct item_view *item)
+{
+    return item->content_type.len == 0 ? kvs_slice_str("application/octet-stream")
+                                       : item->content_type;
+}
+
 static void put_properties(struct kvs_buf *b, struct partition *p, const struct item_view *item)
 {
-    struct indexes x = {b, NULL};
+    struct indexes x = {b, "", NULL};
 
-    kvs_buf_append_str(b, ",\"content_type\":");
-    kvs_json_str(b, item->content_type.len == 0 ? kvs_slice_str("application/octet-stream")
-                                                : item->content_type);
+    put_content_type(b, content_type_of(item));
     kvs_buf_append_str(b, ",\"version\":\"");
     render_version_text(b, item->version);
     kvs_buf_append_str(b, "\",\"expires_at\":");
@@ -208,11 +233,60 @@ void render_selected(struct kvs_buf *b, struct partition *p, const struct item_v
     put_properties(b, p, item);
 }
 
+/* Announces a value of the lean form. */
+static void put_size(struct kvs_buf *b, struct kvs_slice value, struct kvs_slice type)
+{
+    if (!kvs_slice_eq_str(type, "application/json")) {
+        put_content_type(b, type);
+    }
+    put_number(b, ",\"size\":", value.len);
+}
+
+struct kvs_slice render_lean_members(struct kvs_buf *b, struct partition *p,
+                                     const struct item_view *item, struct kvs_slice selected,
+                                     int with_value)
+{
+    struct indexes x = {b, ",\"indexes\":{", NULL};
+
+    if (item->expires_at_ms != 0) {
+        put_number(b, ",\"expires_at\":", item->expires_at_ms);
+    }
+    partition_item_indexes(p, item, put_index, &x);
+    kvs_buf_append_str(b, x.last != NULL ? "]}" : "");
+    if (selected.ptr != NULL) {
+        put_number(b, ",\"size\":", selected.len);
+        return selected;
+    }
+    if (with_value) {
+        put_size(b, item->value, content_type_of(item));
+        return item->value;
+    }
+    put_content_type(b, content_type_of(item));
+    return kvs_slice("", 0);
+}
+
+void render_lean_item(struct kvs_buf *b, struct partition *p, const struct item_view *item,
+                      struct kvs_slice selected, int with_value)
+{
+    if (with_value) {
+        lean_value_put(b, selected.ptr != NULL ? selected : item->value);
+    }
+    kvs_buf_append_str(b, "{");
+    kvs_json_bytes_member(b, "key", item->key);
+    if (!kvs_slice_eq(item->partition_key, item->key)) {
+        kvs_buf_append_str(b, ",");
+        kvs_json_bytes_member(b, "partition_key", item->partition_key);
+    }
+    render_version_member(b, item->version);
+    (void)render_lean_members(b, p, item, selected, with_value);
+    kvs_buf_append_str(b, "}");
+}
+
 /* Writes the values of indexes that have no path. A change lists no others, since they can be
  * computed from the value. */
 static void put_given(struct kvs_buf *b, struct partition *p, const struct log_change *c)
 {
-    struct indexes x = {b, NULL};
+    struct indexes x = {b, "", NULL};
 
     if (c->indexes.len > 0) {
         kvs_buf_append_str(b, ",\"indexes\":{");
@@ -221,18 +295,16 @@ static void put_given(struct kvs_buf *b, struct partition *p, const struct log_c
     }
 }
 
-/* Faster than kvs_buf_printf, which matters when every change is archived. */
-static void put_number(struct kvs_buf *b, const char *before, uint64_t n)
-{
-    kvs_buf_append_str(b, before);
-    kvs_json_u64(b, n);
-}
-
 void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
-                   const struct log_change *c, int with_value)
+                   const struct log_change *c, enum value_form form)
 {
     static const char *const KINDS[] = {"", "put", "touch", "delete", "expire", "copy"};
+    int has_value = c->kind == CHANGE_PUT || c->kind == CHANGE_COPY;
+    int is_lean = has_value && form == VALUE_LEAN;
 
+    if (is_lean) {
+        lean_value_put(b, c->value);
+    }
     put_number(b, "{\"partition\":", partition);
     kvs_buf_append_str(b, ",\"kind\":\"");
     kvs_buf_append_str(b, KINDS[c->kind]);
@@ -245,15 +317,16 @@ void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
     put_number(b, ",\"version\":\"", c->version.epoch);
     put_number(b, "-", c->version.offset);
     kvs_buf_append_str(b, "\"");
-    if ((c->kind == CHANGE_PUT || c->kind == CHANGE_COPY) && with_value) {
+    if (has_value && form == VALUE_IN_JSON) {
         kvs_buf_append_str(b, ",");
         kvs_json_bytes_member(b, "value", c->value);
-    } else if (c->kind == CHANGE_PUT || c->kind == CHANGE_COPY) {
+    } else if (has_value && form == VALUE_OMITTED) {
         put_number(b, ",\"value_bytes\":", c->value.len);
     }
-    if (c->content_type.len > 0) {
-        kvs_buf_append_str(b, ",\"content_type\":");
-        kvs_json_str(b, c->content_type);
+    if (is_lean) {
+        put_size(b, c->value, c->content_type);
+    } else if (c->content_type.len > 0) {
+        put_content_type(b, c->content_type);
     }
     if (c->expires_at_ms != 0) {
         put_number(b, ",\"expires_at\":", c->expires_at_ms);

@@ -118,7 +118,8 @@ struct feed {
     uint32_t first_id, root_count, partition_count; /* of the table */
     uint64_t naming;
     uint32_t table_id, values, is_away; /* is_away: the request comes from another server */
-    uint32_t lacks_room_away;           /* another server has reported FEED_NO_MEMORY */
+    uint32_t is_lean;         /* a page whose lines may have their values in front; see lean.h */
+    uint32_t lacks_room_away; /* another server has reported FEED_NO_MEMORY */
     uint64_t max_bytes, share_bytes, query, until_ns;
     uint64_t clock_ms; /* T13: the time of the archive; 0 for other clients */
     struct kvs_slice prefix;

@@ -130,22 +130,39 @@ static struct kvs_slice line_next(struct kvs_slice *lines)
 
 static const char COPIED[] = "{\"kind\":\"copied\"}\n";
 
-/* Converts the lines to members of a JSON array. */
-static void put_list(const struct feed *f, struct kvs_buf *b)
+enum page_part { PART_JSON, PART_VALUES };
+
+/* Writes the lines as the members of a JSON array, or the values that follow in the lean form. */
+static void put_part(struct kvs_buf *b, struct kvs_slice lines, enum page_part part)
 {
-    size_t begin = b->len;
+    while (lines.len > 0) {
+        struct kvs_slice value = lean_value_take(&lines), json = line_next(&lines);
+
+        if (part == PART_JSON) {
+            kvs_json_comma(b);
+            kvs_buf_append(b, json.ptr, json.len);
+        } else {
+            kvs_buf_append(b, value.ptr, value.len);
+        }
+    }
+}
+
+static void put_page(const struct feed *f, struct kvs_buf *b, const char *next)
+{
+    size_t size = strlen(next) + 2 * sizeof COPIED + sizeof "{'changes':[],'next':''}";
 
     for (uint32_t i = 0; i < f->share_count; i++) {
-        kvs_buf_append(b, f->shares[i].out.ptr, f->shares[i].out.len);
+        size += f->shares[i].out.len;
     }
-    kvs_buf_append_str(b, f->has_copied ? COPIED : "");
-    if (b->len == begin || b->failed) {
-        return;
+    (void)kvs_buf_reserve(b, size);
+    kvs_buf_append_str(b, "{\"changes\":[");
+    for (uint32_t i = 0; i < f->share_count; i++) {
+        put_part(b, kvs_buf_slice(&f->shares[i].out), PART_JSON);
     }
-    b->len--; /* remove the line break of the last line */
-    for (char *at = b->ptr + begin;
-         (at = memchr(at, '\n', b->len - (size_t)(at - b->ptr))) != NULL;) {
-        *at = ',';
+    put_part(b, kvs_slice_str(f->has_copied ? COPIED : ""), PART_JSON);
+    kvs_buf_printf(b, "],\"next\":\"%s\"}\n", next);
+    for (uint32_t i = 0; f->is_lean && i < f->share_count; i++) {
+        put_part(b, kvs_buf_slice(&f->shares[i].out), PART_VALUES);
     }
 }
 
@@ -195,9 +212,7 @@ static void put_answer(struct feed *f, struct kvs_buf *b)
     if (next == NULL) {
         b->failed = 1;
     } else if (f->form == FORM_PAGE) {
-        kvs_buf_append_str(b, "{\"changes\":[");
-        put_list(f, b);
-        kvs_buf_printf(b, "],\"next\":\"%s\"}\n", next);
+        put_page(f, b, next);
     } else if (f->form == FORM_LINES) {
         put_stream(f, b);
         kvs_buf_printf(b, "{\"next\":\"%s\"}\n", next);
@@ -340,6 +355,7 @@ static void tell_completeness(const struct feed *f)
 static void give_page(struct feed *f, uint32_t fault)
 {
     struct kvs_request *req = f->req;
+    const char *type = f->is_lean ? KVS_MEDIA_LEAN : "application/json";
     struct kvs_buf b;
 
     kvs_buf_init(&b, f->svc->host, &feed_memory);
@@ -349,7 +365,8 @@ static void give_page(struct feed *f, uint32_t fault)
     } else {
         put_answer(f, &b);
     }
-    kvs_respond_buf(req, 200, f->is_away ? "application/octet-stream" : "application/json", &b);
+    kvs_respond_buf(req, 200, f->is_away ? "application/octet-stream" : type, &b);
+    kvs_response_header(req, "Vary", "Accept");
     kvs_response_header(req, "KVS-Served-By", f->svc->host->node_id);
     tell_completeness(f);
     feed_release(f);

@@ -5,7 +5,7 @@
  *
  *   request                                     answer
  *   u8   version, 1                             u8   version, 1
- *   u8   flags: 1: with values, 2: see below    u8   enum feed_fault
+ *   u8   flags: VALUES, COPIES (2) and LEAN     u8   enum feed_fault
  *   u16  0                                      u16  0
  *   u32  table                                  per partition: u32 epoch, u64 offset
  *   u64  bytes                                  with flag 2: progress, as in the request
@@ -24,7 +24,8 @@
 #define VERSION      1u
 #define VALUES       1u
 #define COPIES       2u
-#define VERSION_SIZE 12u    /* epoch and offset */
+#define LEAN         4u  /* the lines may have the lean form; servers of 0.10.0 ignore this flag */
+#define VERSION_SIZE 12u /* epoch and offset */
 #define ANSWER_MS    10000u /* how long a response may take, in addition to the time to wait */
 
 struct feed_call {
@@ -151,7 +152,7 @@ static void encode(const struct feed_call *c, uint64_t wait_ms, struct kvs_buf *
     const struct feed *f = sh->feed;
 
     kvs_buf_u8(b, VERSION);
-    kvs_buf_u8(b, (f->values ? VALUES : 0) | (c->copies ? COPIES : 0));
+    kvs_buf_u8(b, (f->values ? VALUES : 0) | (c->copies ? COPIES : 0) | (f->is_lean ? LEAN : 0));
     kvs_buf_u16(b, 0);
     kvs_buf_u32(b, f->table_id);
     kvs_buf_u64(b, f->share_bytes);
@@ -276,6 +277,7 @@ static int take_request(struct feed *f, const struct table **ret_t)
     flags = kvs_read_u8(&in);
     (void)kvs_read_u16(&in);
     f->values = (flags & VALUES) != 0;
+    f->is_lean = (flags & LEAN) != 0;
     f->table_id = kvs_read_u32(&in);
     f->max_bytes = kvs_read_u64(&in);
     f->until_ns = f->req->start_ns + kvs_read_u32(&in) * UINT64_C(1000000);

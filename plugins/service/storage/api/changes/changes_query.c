@@ -298,7 +298,7 @@ static int take_after(struct feed *f, const struct table *t)
 static uint32_t form_of(const struct kvs_request *req)
 {
     struct kvs_slice accept = kvs_arg(req, CHANGES_ACCEPT), rest = accept;
-    uint32_t form = accepts_ndjson(accept) ? FORM_LINES : FORM_PAGE;
+    uint32_t form = accepted_form(accept) == ACCEPTS_NDJSON ? FORM_LINES : FORM_PAGE;
 
     while (rest.len > 0) {
         form = text_is_media(kvs_list_next(&rest, ','), "text/event-stream") ? FORM_EVENTS : form;
@@ -319,6 +319,7 @@ static int take_form(struct feed *f)
     uint32_t form = form_of(req);
 
     if (form == FORM_PAGE || !req->pieces) {
+        f->is_lean = accepted_form(kvs_arg(req, CHANGES_ACCEPT)) == ACCEPTS_LEAN;
         return 0;
     }
     if (req->args[CHANGES_WAIT].u != 0) {

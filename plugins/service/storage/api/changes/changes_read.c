@@ -57,6 +57,7 @@ static void take(void *arg, const struct log_change *c)
     struct taker *k = arg;
     struct feed_share *sh = k->share;
     const struct feed *f = sh->feed;
+    enum value_form form = f->is_lean ? VALUE_LEAN : VALUE_IN_JSON;
 
     /* No change comes before the first item of a copy. */
     KVS_DASSERT(f->svc->host, "C5",
@@ -65,7 +66,7 @@ static void take(void *arg, const struct log_change *c)
         (f->prefix.len > 0 && memcmp(c->key.ptr, f->prefix.ptr, f->prefix.len) != 0)) {
         return;
     }
-    render_change(&sh->out, k->p, k->of->partition, c, (int)f->values);
+    render_change(&sh->out, k->p, k->of->partition, c, f->values ? form : VALUE_OMITTED);
     kvs_buf_append_str(&sh->out, "\n");
     k->oldest_ms = k->count++ == 0 ? c->written_at_ms : k->oldest_ms;
     if (sh->out.len >= room_of(sh)) {

@@ -28,7 +28,7 @@ static void take(void *arg, const struct log_change *c)
 
     kvs_buf_append(&pg->out, ",", pg->count++ > 0);
     render_change(&pg->out, pg->partition, pg->route.partition, c,
-                  (int)pg->route.req->args[LOG_VALUES].u);
+                  pg->route.req->args[LOG_VALUES].u != 0 ? VALUE_IN_JSON : VALUE_OMITTED);
     pg->out.len -= !pg->out.failed;
     kvs_buf_append_str(&pg->out, CONTINUED);
     pg->is_continued = !pg->out.failed;
