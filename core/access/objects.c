@@ -13,7 +13,7 @@ static const struct kvs_arg *path_find(const struct kvs_request *req, uint32_t f
 
         if (p->place == KVS_IN_PATH &&
             ((p->flags & flags) != 0 || (kvs__param_flags(p) & flags) != 0)) {
-            return &req->args[i];
+            return kvs_arg_at(req, i);
         }
     }
     return NULL;

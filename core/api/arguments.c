@@ -63,7 +63,7 @@ static int decode(struct kvs_request *req, struct kvs_slice raw, int plus, struc
 static int unknown_parameter(struct kvs_request *req, struct kvs_slice name)
 {
     const struct kvs_method *m = req->method;
-    const char *words[KVS_METHOD_PARAM_MAX + 1];
+    const char *words[KVS_METHOD_PARAM_LIMIT + 1];
     char text[64], guess[KVS_GUESS_SIZE];
     uint32_t n = 0;
 
@@ -81,7 +81,7 @@ static int unknown_parameter(struct kvs_request *req, struct kvs_slice name)
 static struct kvs_arg *arg_vacant(struct kvs_request *req, uint32_t i)
 {
     const struct kvs_param *p = &req->method->params[i];
-    struct kvs_arg *arg = &req->args[i];
+    struct kvs_arg *arg = kvs_arg_at(req, i);
     uint32_t count = 1;
 
     if (arg->text.ptr == NULL) {
@@ -230,8 +230,8 @@ static inline int take_arg(struct kvs_request *req, uint32_t k, read_fn *from)
     if (first.ptr == NULL) {
         return 0;
     }
-    req->args[k].text = first;
-    return take_rest(req, p, &req->args[k], from);
+    kvs_arg_at(req, k)->text = first;
+    return take_rest(req, p, kvs_arg_at(req, k), from);
 }
 
 static int header_args(struct kvs_request *req)
@@ -299,32 +299,27 @@ static int missing_args(struct kvs_request *req)
         int i = __builtin_ctz(left);
         const struct kvs_param *p = &req->method->params[i];
 
-        if (req->args[i].text.ptr != NULL) {
+        if (kvs_arg_at(req, (uint32_t)i)->text.ptr != NULL) {
             continue;
         }
         if (r->defaults[i].text.ptr != NULL) {
-            req->args[i] = r->defaults[i];
+            *kvs_arg_at(req, (uint32_t)i) = r->defaults[i];
             continue;
         }
         if (is_required(p)) {
             return bad_arg(req, p, "is required");
         }
-        req->args[i].text = kvs_slice_str(p->fallback);
-        if (check_arg(req, p, &req->args[i]) != 0) {
+        kvs_arg_at(req, (uint32_t)i)->text = kvs_slice_str(p->fallback);
+        if (check_arg(req, p, kvs_arg_at(req, (uint32_t)i)) != 0) {
             return 1;
         }
     }
     return 0;
 }
 
-static void args_clear(struct kvs_request *req)
-{
-    memset(req->args, 0, req->method->param_count * sizeof req->args[0]);
-}
-
 int kvs__args_named(struct kvs_request *req)
 {
-    args_clear(req);
+    kvs_args_clear(req);
     for (uint32_t k = 0; k < req->method->param_count; k++) {
         if (take_arg(req, k, req->param) != 0) {
             return 1;
@@ -336,10 +331,10 @@ int kvs__args_named(struct kvs_request *req)
 int kvs__args_sent(struct kvs_request *req, const struct kvs_slice *path, uint32_t count,
                    struct kvs_slice query)
 {
-    args_clear(req);
+    kvs_args_clear(req);
     for (uint32_t i = 0; i < count; i++) {
-        if (decode(req, path[i], 0, &req->args[i].text) != 0 ||
-            check_arg(req, &req->method->params[i], &req->args[i]) != 0) {
+        if (decode(req, path[i], 0, &kvs_arg_at(req, i)->text) != 0 ||
+            check_arg(req, &req->method->params[i], kvs_arg_at(req, i)) != 0) {
             return 1;
         }
     }

@@ -31,7 +31,7 @@ struct kvs__route {
     /* Bit i: parameter i must be given, or has a default. */
     uint32_t never_missing;
     /* The defaults, parsed; text.ptr is NULL if a request has to do that itself. */
-    struct kvs_arg defaults[KVS_METHOD_PARAM_MAX];
+    struct kvs_arg defaults[KVS_METHOD_PARAM_LIMIT];
 };
 
 extern const char *const kvs__verb_names[]; /* indexed by verb; ends with NULL */

@@ -199,8 +199,8 @@ static void method_sane(const struct kvs_method *m)
           m->name);
     CHECK(m->verb != KVS_VERB_GET || (m->flags & KVS_METHOD_WRITE) == 0, "%s: a GET that writes",
           m->name);
-    CHECK(m->param_count <= KVS_METHOD_PARAM_MAX, "%s: more than %u parameters", m->name,
-          KVS_METHOD_PARAM_MAX);
+    CHECK(m->param_count <= KVS_METHOD_PARAM_LIMIT, "%s: more than %u parameters", m->name,
+          KVS_METHOD_PARAM_LIMIT);
     CHECK(m->param_count == 0 || m->params != NULL, "%s: params is NULL", m->name);
     for (uint32_t i = 0; i < m->param_count; i++) {
         param_sane(m, &m->params[i]);

@@ -14,7 +14,7 @@ struct ask {
     void (*cb)(void *arg, const struct kvs_mock_answer *answer);
     void *arg;
     const struct kvs_call_arg *forward_arg;
-    const char *params[2 * KVS_METHOD_PARAM_MAX + 1]; /* name, value, .., NULL */
+    const char *params[2 * KVS_METHOD_PARAM_LIMIT + 1]; /* name, value, .., NULL */
 };
 
 static void ask_done(struct kvs_request *req)
@@ -124,7 +124,7 @@ int kvs_mock_ask_numbered(struct kvs_mock *m, const struct kvs_mock_ask *ask,
         req->content_type = kvs_slice_str(keep(req, kvs_slice_str(ask->content_type)));
     }
     for (uint32_t i = 0; ask->params != NULL && ask->params[i] != NULL; i++) {
-        if (i == 2 * KVS_METHOD_PARAM_MAX) {
+        if (i == 2 * KVS_METHOD_PARAM_LIMIT) {
             mock_stop_test("too many parameters");
         }
         a->params[i] = keep(req, kvs_slice_str(ask->params[i]));
@@ -175,7 +175,7 @@ struct forward {
     struct kvs_call call; /* must be first */
     struct kvs_mock *mock;
     struct kvs_request *req;
-    struct kvs_call_arg args[2 * KVS_METHOD_PARAM_MAX + 1]; /* from the test, and defaults */
+    struct kvs_call_arg args[2 * KVS_METHOD_PARAM_LIMIT + 1]; /* from the test, and defaults */
 };
 
 static void refuse(struct forward *f, int rc)
@@ -254,7 +254,7 @@ static void forward(struct kvs_mock *m, struct kvs_request *req, const char *pee
                                 .flags = KVS_CALL_FORWARDED,
                                 .cb = on_reply};
     for (uint32_t i = 0; i < req->method->param_count; i++) {
-        for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL;
+        for (const struct kvs_arg *a = kvs_arg_at(req, i); a != NULL && a->text.ptr != NULL;
              a = a->next) {
             f->args[f->call.arg_count++] =
                 (struct kvs_call_arg){req->method->params[i].name, a->text};

@@ -43,7 +43,7 @@ static int take_param(struct kvs_request *req, const char *name, const char *val
         kvs_refuse(req, 400, "unknown_parameter", "unknown parameter '%s'", name);
         return 0;
     }
-    arg = &req->args[i];
+    arg = kvs_arg_at(req, i);
     if (arg->text.ptr != NULL) {
         if ((m->params[i].flags & KVS_PARAM_REPEAT) == 0) {
             return refuse(req, name, "is given twice");
@@ -78,15 +78,15 @@ static int fill_args(struct kvs_request *req, const char *const *params)
     for (uint32_t i = 0; i < m->param_count; i++) {
         const struct kvs_param *p = &m->params[i];
 
-        if (req->args[i].text.ptr != NULL) {
+        if (kvs_arg_at(req, i)->text.ptr != NULL) {
             continue;
         }
         if ((p->flags & KVS_PARAM_REQUIRED) != 0 || p->place == KVS_IN_PATH) {
             return refuse(req, p->name, "is required");
         }
         if (p->fallback != NULL) {
-            req->args[i].text = kvs_slice_str(p->fallback);
-            if (kvs_param_parse(p, &req->args[i], text) != NULL) {
+            kvs_arg_at(req, i)->text = kvs_slice_str(p->fallback);
+            if (kvs_param_parse(p, kvs_arg_at(req, i), text) != NULL) {
                 mock_stop_test("a parameter's own default is malformed");
             }
         }
@@ -189,6 +189,7 @@ void mock_request_init(struct kvs_mock *m, struct kvs_request *req, const struct
     req->start_ns = m->now_ns;
     memcpy(req->id, "mock", 5);
     kvs_arena_init(&req->arena, &m->host, NULL, 0);
+    kvs_args_clear(req);
 }
 
 const struct kvs_mock_answer *kvs_mock_request(struct kvs_mock *m, const struct kvs_method *method,

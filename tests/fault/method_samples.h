@@ -66,7 +66,8 @@ static const struct sample SAMPLES[] = {
     {"items.batch", 400, {T}, "[{'op':"},
     {"items.read", 200, {T}, "[{'op':'get','key':'a','select':'$.color'}]"},
     {"transactions.commit", 200, {"Idempotency-Key", "k"},
-     "[{'op':'put','table':'t','key':'x','value':'1'},{'op':'put','table':'u','key':'y','value':'2'}]"},
+     "[{'op':'put','table':'t','key':'x','value':'1'},"
+     "{'op':'put','table':'u','key':'y','value':'2'}]"},
     {"transactions.read", 200, {NULL},
      "[{'op':'get','table':'t','key':'a'},{'op':'get','table':'u','key':'b'}]"},
     {"transactions.step", 400, {NULL}, "none"},

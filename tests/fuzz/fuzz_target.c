@@ -99,7 +99,7 @@ static void check_args(const struct kvs_request *req)
 
         FUZZ_CHECK(kvs_arg_given(req, i) || (p->flags & KVS_PARAM_REQUIRED) == 0,
                    "a required argument is missing");
-        for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL;
+        for (const struct kvs_arg *a = kvs_arg_at(req, i); a != NULL && a->text.ptr != NULL;
              a = a->next) {
             if (p->type == KVS_PARAM_UINT && p->max != 0) {
                 FUZZ_CHECK(a->u >= p->min && a->u <= p->max, "a number is out of bounds");

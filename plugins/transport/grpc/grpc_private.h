@@ -241,8 +241,8 @@ struct place {
 struct binding {
     const ProtobufCMessageDescriptor *message;
     const struct kvs_method *method;
-    struct place places[KVS_METHOD_PARAM_MAX]; /* in the order of method->params */
-    uint64_t field_bits[KVS_METHOD_PARAM_MAX]; /* their bits in stream.fields_sent, or 0 */
+    struct place places[KVS_METHOD_PARAM_LIMIT]; /* in the order of method->params */
+    uint64_t field_bits[KVS_METHOD_PARAM_LIMIT]; /* their bits in stream.fields_sent, or 0 */
 };
 /* Caches the place of any other name. */
 struct known_name {

@@ -154,7 +154,8 @@ struct kvs_schema {
     const char *json;
 };
 
-#define KVS_METHOD_PARAM_MAX 20u
+#define KVS_METHOD_PARAM_MAX   20u /* so many fit into kvs_request.args */
+#define KVS_METHOD_PARAM_LIMIT 32u /* a method with more than 20 must read them with kvs_arg_at */
 
 #define KVS_METHOD_BODY_NONE     0u /* a request with a body is refused with 400 */
 #define KVS_METHOD_BODY_OPTIONAL 1u
@@ -195,7 +196,7 @@ struct kvs_method {
     uint32_t access; /* enum kvs_access */
     uint32_t reserved;
     const struct kvs_param *params; /* [param_count]; those of the path first, in its order */
-    uint32_t param_count;           /* <= KVS_METHOD_PARAM_MAX */
+    uint32_t param_count;           /* <= KVS_METHOD_PARAM_LIMIT */
     uint32_t answer_count;
     /* [answer_count]; problems that are common (400, 401, ..) need not be listed. */
     const struct kvs_answer *answers;
@@ -490,15 +491,39 @@ static inline int kvs_may_forward_again(const struct kvs_request *req, int rc, u
     return rc == KVS_EUNREACHABLE || (rc == 0 && status == 421) || (lost && reads);
 }
 
+/* The argument for parameter i. If they do not all fit into req->args, the last place there points
+ * to the remaining ones. */
+static inline struct kvs_arg *kvs_arg_at(const struct kvs_request *req, uint32_t i)
+{
+    const uint32_t last = KVS_METHOD_PARAM_MAX - 1;
+
+    if (i >= last && req->method->param_count > KVS_METHOD_PARAM_MAX) {
+        return &req->args[last].next[i - last];
+    }
+    return (struct kvs_arg *)(uintptr_t)(req->args + i);
+}
+
+/* For hosts: makes all arguments of req->method missing. */
+static inline void kvs_args_clear(struct kvs_request *req)
+{
+    const uint32_t last = KVS_METHOD_PARAM_MAX - 1, count = req->method->param_count;
+
+    memset(req->args, 0, (count <= last ? count : last + 1) * sizeof req->args[0]);
+    if (count > KVS_METHOD_PARAM_MAX) {
+        req->args[last].next =
+            (struct kvs_arg *)kvs_arena_xcalloc(&req->arena, (count - last) * sizeof req->args[0]);
+    }
+}
+
 /* The value of parameter i, or its default. ptr is NULL if it has neither. */
 static inline struct kvs_slice kvs_arg(const struct kvs_request *req, uint32_t i)
 {
-    return req->args[i].text;
+    return kvs_arg_at(req, i)->text;
 }
 
 static inline int kvs_arg_given(const struct kvs_request *req, uint32_t i)
 {
-    return req->args[i].text.ptr != NULL;
+    return kvs_arg_at(req, i)->text.ptr != NULL;
 }
 
 /* All lines of a request header that is a list, joined with commas (RFC 9110, 5.3). ptr is NULL if

@@ -55,8 +55,8 @@ static int is_declared(const struct kvs_host *host, const char *method, const ch
 static int call_here(void *ctx, struct kvs_call *call, struct kvs_error *err)
 {
     struct kvs_mock *m = ctx;
-    char values[KVS_METHOD_PARAM_MAX][128];
-    const char *params[2 * KVS_METHOD_PARAM_MAX + 1] = {NULL};
+    char values[KVS_METHOD_PARAM_LIMIT][128];
+    const char *params[2 * KVS_METHOD_PARAM_LIMIT + 1] = {NULL};
 
     (void)err;
     if (call->peer != NULL) {

@@ -178,7 +178,8 @@ static void copy(struct copier *k, int64_t room)
     k->f.at = r.at;
     if (r.at.offset == partition_hw(p) && !k->copied.is_all) {
         r.room = 1 + pick(300);
-        partition_copy_on(p, kvs_slice("", 0), &k->copied, &r);
+        k->copied.is_all =
+            (uint32_t)partition_copy_on(p, (struct cursor_range){0}, 0, &k->copied, &r);
     }
 }
 

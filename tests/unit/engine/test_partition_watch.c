@@ -123,9 +123,13 @@ static void test_watch__prefixes_of_all_lengths__woken(void **state)
 
         memcpy(text, KEY, sizeof text);
         match[i].watch.woken = other[i].watch.woken = on_woken;
-        assert_int_equal(partition_watch_prefix(w.p, kvs_slice(text, i), &match[i].watch), 0);
+        assert_int_equal(
+            partition_watch_prefix(w.p, 0, kvs_slice(text, i), kvs_slice(NULL, 0), &match[i].watch),
+            0);
         text[i > 0 ? i - 1 : 0] = '-';
-        assert_int_equal(partition_watch_prefix(w.p, kvs_slice(text, i + 1), &other[i].watch), 0);
+        assert_int_equal(partition_watch_prefix(w.p, 0, kvs_slice(text, i + 1), kvs_slice(NULL, 0),
+                                                &other[i].watch),
+                         0);
     }
     (void)world_do(&w, op_put("-", "x"));
     assert_true(match[0].woken == 1 && match[1].woken == 0);

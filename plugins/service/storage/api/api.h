@@ -30,7 +30,8 @@ int item_is_in_pieces(const struct item_view *item);
 /* The same, with the member "json" in place of "value". */
 void render_selected(struct kvs_buf *b, struct partition *p, const struct item_view *item,
                      struct kvs_slice selected);
-/* Writes a row of the lean form. `selected` takes the place of the value, unless its ptr is NULL. */
+/* Writes a row of the lean form. `selected` takes the place of the value, unless its ptr is
+ * NULL. */
 void render_lean_item(struct kvs_buf *b, struct partition *p, const struct item_view *item,
                       struct kvs_slice selected, int with_value);
 /* Writes the members that describe an item in the lean form, except for its names and version.
@@ -52,7 +53,8 @@ int text_is_media(struct kvs_slice text, const char *type);
 /* Why a put must be refused whose content type is JSON and whose value is not; otherwise NULL. */
 const char *json_flaw(struct kvs_arena *arena, const struct write_op *op);
 enum accepted { ACCEPTS_JSON, ACCEPTS_NDJSON, ACCEPTS_LEAN };
-/* The form that the `Accept` header prefers. Of those with the same weight, the first one counts. */
+/* The form that the `Accept` header prefers. Of those with the same weight, the first one
+ * counts. */
 enum accepted accepted_form(struct kvs_slice accept);
 
 /* ---- forms.c --------------------------------------------------------------------------------- */
@@ -208,6 +210,14 @@ int cursor_read(struct storage *s, struct kvs_arena *arena, struct kvs_slice tex
 const char *cursor_seal(const struct storage *s, struct kvs_arena *arena, char *bytes, size_t len);
 int cursor_open(const struct storage *s, struct kvs_arena *arena, struct kvs_slice text,
                 char format, struct kvs_slice *ret_bytes);
+/* The same for secret cursors. Their first byte is replaced by the format. */
+const char *cursor_seal_secret(const struct storage *s, struct kvs_arena *arena,
+                               struct kvs_slice bytes);
+int cursor_open_secret(const struct storage *s, struct kvs_arena *arena, struct kvs_slice text,
+                       struct kvs_slice *ret);
+/* D12: writes a text that stands for the name of an item, and does not reveal it. */
+void item_id_put(struct kvs_buf *b, const struct storage *s, uint32_t table_id,
+                 struct kvs_slice name);
 
 /* ---- backup_table.c -------------------------------------------------------------------------- */
 
@@ -236,18 +246,18 @@ int backup_pause_end(struct part *part, const struct kvs_request *req);
 /* ---- methods.c ------------------------------------------------------------------------------- */
 
 kvs_handler_fn items_put, items_patch, items_get, items_delete, items_list, items_query,
-    items_batch, storage_status, storage_sizes, items_changes, changes_share;
+    items_batch, storage_status, storage_sizes, items_changes, items_live, changes_share;
 
 kvs_handler_fn items_share, backup_pause, backup_begin, backup_page, backup_stop, tables_restore;
 kvs_handler_fn partitions_log, partitions_kept;
-int changes_is_stream(const struct kvs_request *req); /* for items_changes */
+int changes_is_stream(const struct kvs_request *req); /* also for items_live */
 enum { INQUIRE_TRANSPORT, INQUIRE_OTHERS };
 kvs_handler_fn storage_inquire;
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_places, storage_table;
 kvs_handler_fn large_keys_layouts, large_keys_describe, large_keys_load, large_keys_check,
     large_keys_repair;
 
-#define STORAGE_METHOD_COUNT 40u
+#define STORAGE_METHOD_COUNT 41u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 
@@ -307,7 +317,16 @@ enum {
     PATCH_SELECT
 };
 enum { LIST_TABLE, LIST_PREFIX, LIST_START, LIST_END, LIST_PAGE };
-enum { QUERY_TABLE, QUERY_INDEX, QUERY_EQ, QUERY_FROM, QUERY_TO, QUERY_PREFIX, QUERY_PAGE };
+enum {
+    QUERY_TABLE,
+    QUERY_INDEX,
+    QUERY_EQ,
+    QUERY_IN,
+    QUERY_FROM,
+    QUERY_TO,
+    QUERY_PREFIX,
+    QUERY_PAGE
+};
 /* These follow from LIST_PAGE or QUERY_PAGE on. */
 enum {
     PAGE_ORDER,
@@ -321,6 +340,7 @@ enum {
     PAGE_MAX_BYTES,
     PAGE_MAX_EXAMINED,
     PAGE_CURSOR,
+    PAGE_BEFORE,
     PAGE_READ,
     PAGE_ACCEPT,
     PAGE_MAP_VERSION
@@ -349,7 +369,7 @@ enum {
     CHANGES_TABLE,
     CHANGES_AFTER,
     CHANGES_WAIT,
-    CHANGES_PREFIX,
+    CHANGES_PARTITION_KEY,
     CHANGES_PARTITIONS,
     CHANGES_VALUES,
     CHANGES_MAX_BYTES,
@@ -357,7 +377,21 @@ enum {
     CHANGES_ACCEPT,
     CHANGES_LAST_EVENT_ID,
     CHANGES_OF,
+    /* A live query has those above, and then its own. */
+    CHANGES_PREFIX,
     CHANGES_CLOCK
+};
+enum {
+    LIVE_INDEX = CHANGES_PREFIX, /* see SCOPE_INDEX */
+    LIVE_EQ,
+    LIVE_IN,
+    LIVE_FROM,
+    LIVE_TO,
+    LIVE_PREFIX,
+    LIVE_START,
+    LIVE_END,
+    LIVE_WHERE,
+    LIVE_SELECT
 };
 enum {
     CALL_TABLE,

@@ -78,21 +78,31 @@ int cursor_open(const struct storage *s, struct kvs_arena *arena, struct kvs_sli
     return sodium_memcmp(mac, bytes + len, sizeof mac) == 0 ? 0 : KVS_EACCES;
 }
 
+const char *cursor_seal_secret(const struct storage *s, struct kvs_arena *arena,
+                               struct kvs_slice bytes)
+{
+    size_t size = bytes.len, room = size + PADDING;
+    char *padded = kvs_arena_xcalloc(arena, room + CURSOR_MAC);
+
+    memcpy(padded, bytes.ptr, size);
+    padded[0] = FORMAT_SECRET;
+    (void)sodium_pad(&size, (uint8_t *)padded, size, PADDING, room);
+    return cursor_seal(s, arena, padded, size);
+}
+
 static const char *make(struct storage *s, struct kvs_arena *arena, const struct cursor *c,
                         uint8_t format)
 {
-    size_t size = HEAD + c->position.len, room = size + PADDING;
-    struct kvs_writer w = kvs_write_begin(kvs_arena_xcalloc(arena, room + CURSOR_MAC), size);
+    size_t size = HEAD + c->position.len;
+    struct kvs_writer w = kvs_write_begin(kvs_arena_xcalloc(arena, size + CURSOR_MAC), size);
 
     kvs_write_u8(&w, format);
     kvs_write_u64(&w, c->query);
     kvs_write_u32(&w, c->table_id);
     kvs_write_u32(&w, c->secondary_id);
     kvs_write_bytes(&w, c->position.ptr, c->position.len);
-    if (format == FORMAT_SECRET) {
-        (void)sodium_pad(&size, (uint8_t *)w.begin, size, PADDING, room);
-    }
-    return cursor_seal(s, arena, w.begin, size);
+    return format == FORMAT_SECRET ? cursor_seal_secret(s, arena, kvs_slice(w.begin, size))
+                                   : cursor_seal(s, arena, w.begin, size);
 }
 
 const char *cursor_make(struct storage *s, struct kvs_arena *arena, const struct cursor *c)
@@ -105,7 +115,7 @@ const char *cursor_make_secret(struct storage *s, struct kvs_arena *arena, const
     return make(s, arena, c, FORMAT_SECRET);
 }
 
-static int open_secret(struct storage *s, struct kvs_arena *arena, struct kvs_slice text,
+int cursor_open_secret(const struct storage *s, struct kvs_arena *arena, struct kvs_slice text,
                        struct kvs_slice *ret)
 {
     int rc = cursor_open(s, arena, text, FORMAT_SECRET, ret);
@@ -123,7 +133,7 @@ int cursor_read(struct storage *s, struct kvs_arena *arena, struct kvs_slice tex
     int rc = cursor_open(s, arena, text, FORMAT, &in.rest);
 
     if (rc == KVS_EINVAL) {
-        rc = open_secret(s, arena, text, &in.rest);
+        rc = cursor_open_secret(s, arena, text, &in.rest);
     }
     if (rc != 0) {
         return rc == KVS_ENOMEM ? rc : KVS_EINVAL;
@@ -134,4 +144,20 @@ int cursor_read(struct storage *s, struct kvs_arena *arena, struct kvs_slice tex
     ret_c->secondary_id = kvs_read_u32(&in);
     ret_c->position = in.rest;
     return in.failed || in.rest.len > KVS_INDEX_MAP_KEY_MAX ? KVS_EINVAL : 0;
+}
+
+/* What is signed begins with a zero, unlike any cursor. */
+void item_id_put(struct kvs_buf *b, const struct storage *s, uint32_t table_id,
+                 struct kvs_slice name)
+{
+    char bytes[5 + NAME_SIZE_MAX];
+    char text[sodium_base64_ENCODED_LEN(CURSOR_MAC, sodium_base64_VARIANT_URLSAFE_NO_PADDING)];
+    uint8_t mac[CURSOR_MAC];
+
+    bytes[0] = '\0';
+    kvs_put_u32(bytes + 1, table_id);
+    memcpy(bytes + 5, name.ptr, name.len);
+    sign(s, bytes, 5 + name.len, mac);
+    kvs_buf_append_str(b, sodium_bin2base64(text, sizeof text, mac, sizeof mac,
+                                            sodium_base64_VARIANT_URLSAFE_NO_PADDING));
 }

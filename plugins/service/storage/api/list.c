@@ -41,11 +41,13 @@ static void shares_refill(struct list *l, uint32_t short_count)
 {
     gather_begin(&l->gather, l->svc, short_count, answer_list);
     for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
-        if (sh->is_short) {
+        if (sh->is_short && share_row_count(sh) > 0) {
             struct kvs_slice last = row_position(sh, &share_rows(sh)[share_row_count(sh) - 1]);
 
             kvs_buf_clear(&sh->after);
             kvs_buf_append(&sh->after, last.ptr, last.len);
+        }
+        if (sh->is_short) {
             sh->filled = (struct amount){0};
             sh->more = 0;
         }
@@ -103,9 +105,7 @@ static int answer_failure(struct list *l)
     if (gone) {
         kvs_refuse(req, 404, "table_not_found", "the table was deleted");
     } else if (building) {
-        kvs_postpone(req, 503, "index_building", 1000,
-                     "the index is still being built: try again soon. That pauses while a server "
-                     "is at its memory_limit");
+        problem_building(req);
     } else if (held != NULL) {
         problem_held(req, held);
     } else if (no_memory) {
@@ -127,7 +127,11 @@ static void answer_list(struct gather *g)
     if (answer_failure(l)) {
         return;
     }
-    page_merge(l, &page);
+    if (l->q.portion != 0) {
+        ranks_merge(l, &page);
+    } else {
+        page_merge(l, &page);
+    }
     if (page.short_count > 0) {
         kvs_buf_fini(&page.rows);
         shares_refill(l, page.short_count);
@@ -226,38 +230,6 @@ static struct kvs_task *share_of(struct gather *g, uint32_t loop)
     return sh == NULL ? NULL : &sh->task;
 }
 
-/* The position at which the names of a key begin. ptr is NULL if the key's is. */
-static struct kvs_slice name_bound(struct kvs_arena *arena, struct kvs_slice key)
-{
-    char room[NAME_SIZE_MAX];
-    struct kvs_slice name;
-
-    if (key.ptr == NULL) {
-        return key;
-    }
-    name = name_from(key, room);
-    return kvs_slice(kvs_arena_xstrdup(arena, name), name.len);
-}
-
-static void range_make(struct query *q, struct kvs_arena *arena)
-{
-    struct kvs_slice prefix;
-    char *behind;
-
-    if (q->range.secondary_id != 0) {
-        q->range.low = q->low;
-        q->range.high = q->high;
-        return;
-    }
-    q->range.low = name_bound(arena, q->low);
-    q->range.high = name_bound(arena, q->high);
-    if (q->prefix.len > 0) {
-        prefix = name_bound(arena, q->prefix);
-        behind = kvs_arena_xstrdup(arena, prefix);
-        high_lower(&q->range.high, kvs_slice(behind, position_behind(behind, prefix.len)));
-    }
-}
-
 struct list *list_new(struct storage *s, struct kvs_request *req, const struct table *t,
                       const struct query *q)
 {
@@ -283,7 +255,6 @@ void list_begin(struct list *l, const struct table *t)
         kvs_complete(l->svc->host, l->req);
         return;
     }
-    range_make(&l->q, &l->req->arena);
     gather_begin(&l->gather, l->svc, l->share_count, answer_list);
     for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
         if (sh->owner != OWNER_HERE) {

@@ -7,17 +7,23 @@
  *   list_share.c  the share of one loop
  *   list_away.c   the share of another server
  *   list_page.c   merges the shares into a page
+ *   list_count.c  counts by ranks
  *
  * A share has a row for each entry that it has passed, whether that matches or not. At first it
  * reads a little more than its part of a page. If the merge runs out of its rows before the page is
  * full, it is asked for more. So the work for a page does not grow with the number of loops.
  *
  * A count needs the positions only to find where its page ends. So its shares read a window of
- * rows at a time, and forget those that the merge has passed. */
+ * rows at a time, and forget those that the merge has passed. Without a filter, it first tries
+ * ranks.
+ *
+ * A cursor is a gap between entries: it has a position, and the side of it on which the gap is. So
+ * it leads both to the next page and to the previous one (D8). That one is read in the opposite
+ * direction, and then turned around. */
 #ifndef STORAGE_LIST_H
 #define STORAGE_LIST_H
 
-#include "api/api.h"
+#include "api/scope.h"
 
 #define EXAMINED_DEFAULT 10000u
 #define PAGE_COST_MAX    (16u << 20) /* see forms_result.cost */
@@ -39,19 +45,24 @@ struct query {
     uint32_t counts;  /* J7: it returns the number of the matches instead of them */
     uint64_t now_ms, hash;
     struct amount page; /* the limits of a page */
-    /* Bounds: keys for a list, positions for an index query; ptr is NULL if there is none. */
-    struct kvs_slice prefix, low, high;
-    struct cursor_range range; /* list_begin makes `low` and `high` of those */
-    struct kvs_slice owner;    /* the partition key that items must have; ptr is NULL for any */
+    struct scope scope;
+    struct kvs_slice prefix, start, end; /* of a list, for servers of 0.10.0 */
+    uint32_t descending;                 /* the order in which it is read */
+    uint32_t is_backward;                /* `before`: the response has the opposite order */
+    struct kvs_slice cursor;             /* as it was given */
+    struct kvs_slice after;              /* its position, without the head of a span; or missing */
+    uint32_t includes_after;
+    uint32_t has_spans; /* all servers understand version 4 of items.share */
     struct forms forms;
+    /* If not 0, it is counted by ranks; see struct range_count. */
+    uint32_t portion;
+    struct kvs_slice through;
 };
 
-/* Makes an upper bound at most `bound`, unless that is empty, as position_behind can make it. */
-static inline void high_lower(struct kvs_slice *high, struct kvs_slice bound)
+/* The hash in a cursor whose gap is before its position, in the order of the query. */
+static inline uint64_t hash_flipped(uint64_t hash)
 {
-    if (bound.len > 0 && (high->ptr == NULL || kvs_slice_cmp(bound, *high) < 0)) {
-        *high = bound;
-    }
+    return ~hash;
 }
 
 /* J6: whether a page may end after an entry that it does not show. */
@@ -60,7 +71,9 @@ static inline int query_is_bounded(const struct query *q)
     return q->page.of[MEASURE_ENTRIES] != UNLIMITED;
 }
 
-enum row_kind { ROW_MATCH, ROW_MISS, ROW_TOO_COSTLY };
+/* A share that counts by ranks has one row: ROW_RANKED, whose cost is the count and whose position
+ * is the cut; or ROW_UNRANKED. */
+enum row_kind { ROW_MATCH, ROW_MISS, ROW_TOO_COSTLY, ROW_RANKED, ROW_UNRANKED };
 
 struct row {
     uint32_t position_at, position_len;
@@ -164,7 +177,12 @@ static inline int list_forgets(const struct list *l)
 /* The position after which the share continues; ptr is NULL at the beginning of the range. */
 static inline struct kvs_slice share_after(const struct share *sh)
 {
-    return sh->after.len > 0 ? kvs_buf_slice(&sh->after) : sh->list->q.range.after;
+    return sh->after.len > 0 ? kvs_buf_slice(&sh->after) : sh->list->q.after;
+}
+
+static inline uint32_t share_includes_after(const struct share *sh)
+{
+    return sh->after.len == 0 && sh->list->q.includes_after;
 }
 
 /* list.c. Returns a list whose owners are all OWNER_NONE, or NULL after completing the request. */
@@ -178,6 +196,9 @@ void list_begin(struct list *l, const struct table *t);
 int share_run(struct share *sh);
 /* T8: returns 0 if sh->task is run again, when transactions have finished. Before share_run. */
 int share_has_turn(struct share *sh);
+/* The partition with this number, if the share reads it. If it should but cannot, the share
+ * fails. */
+struct partition *share_partition(struct share *sh, const struct table *t, uint32_t number);
 /* Reserves what its rows take, also in the response. If there is no room, it sets no_memory. */
 void share_weigh(struct share *sh);
 
@@ -203,6 +224,13 @@ void quota_narrow(struct share *sh);
 void page_merge(struct list *l, struct page *ret);
 /* Sets the response for a client. */
 void page_respond(struct list *l, const struct page *page);
+
+/* list_count.c. Has the query try ranks, if it may. */
+void ranks_choose(struct query *q, uint32_t partition_count);
+/* Adds the row of this loop. */
+void ranks_read(struct share *sh, const struct table *t);
+/* Like page_merge. If ret->short_count is not 0, all shares begin again with the changed query. */
+void ranks_merge(struct list *l, struct page *ret);
 
 /* list_away.c. Asks the owner of the share for its rows, and calls gather_answered. */
 void share_ask(struct share *sh);

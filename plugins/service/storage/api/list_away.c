@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Reads the partitions of a list that other servers lead, with their method items.share; see
- * list.h. Requests have version 3. Servers of 0.10.0 also send version 2, so that is read.
+ * list.h. Requests have version 4, or 3 until all servers are upgraded. Servers of 0.10.0 also send
+ * version 2, so that is read.
  *
  *   request                                  response
  *   u8   version                             u8   version, as in the request
@@ -11,11 +12,13 @@
  *   u32  table, u32 secondary index          u8   0
  *   u64  items, u64 bytes, u64 now (ms)      u32  number of rows
  *   4 x  u32 length (~0: absent), bytes:     per row  u32 length of its position, u32 of its JSON;
- *        prefix, low, high, after                     in version 3 also u32 cost, u8 kind
- *   in version 3:                            positions one after another, then JSON
+ *        prefix, low, high, after                     from version 3 also u32 cost, u8 kind
+ *   from version 3 on:                       positions one after another, then JSON
  *   u64  entries, u64 cost
  *   2 x  u32 length, bytes: where, select
- *   in both:
+ *   in version 4, where it replaces prefix, low and high:
+ *   the scope (scope.c), u8 includes_after, u8 is_backward, u32 portion, u32 length, bytes: through
+ *   in all:
  *   u32  number of partitions, u32 each
  *
  * A limit of ~0 means that there is none. Without a limit for the items, they are only counted.
@@ -26,21 +29,24 @@
 
 #define VERSION_PLAIN 2u
 #define VERSION_FORMS 3u
+#define VERSION_SPANS 4u
 #define ANSWER_SIZE   8u
 #define ROW_SIZE_MIN  8u
 #define LEAN_ARG      "lean"
 
 /* ---- asking another server ------------------------------------------------------------------- */
 
-static void put_slice(struct kvs_buf *b, struct kvs_slice s)
+static uint8_t version_of(const struct query *q)
 {
-    kvs_buf_u32(b, s.ptr == NULL ? UINT32_MAX : (uint32_t)s.len);
-    kvs_buf_append(b, s.ptr, s.ptr == NULL ? 0 : s.len);
+    return q->has_spans ? VERSION_SPANS : VERSION_FORMS;
 }
 
 /* Whether the row counts towards a limit of the query, so that asking again must come to an end. */
 static int row_is_valid(const struct query *q, const struct row *row)
 {
+    if (q->portion != 0) {
+        return row->kind == ROW_RANKED || row->kind == ROW_UNRANKED;
+    }
     return row->kind == ROW_MATCH || row->kind == ROW_TOO_COSTLY ||
            (row->kind == ROW_MISS && query_is_bounded(q));
 }
@@ -83,7 +89,7 @@ static int take_answer(struct share *sh, struct kvs_slice reply)
     uint8_t status = (uint8_t)kvs_read_u16(&in);
     uint32_t count = kvs_read_u32(&in);
 
-    if (in.failed || version != VERSION_FORMS) {
+    if (in.failed || version != version_of(&sh->list->q)) {
         return KVS_EPEER;
     }
     sh->more = more;
@@ -133,24 +139,32 @@ static void put_question(const struct share *sh, struct kvs_buf *b)
 {
     const struct list *l = sh->list;
     const struct query *q = &l->q;
+    int has_bounds = !q->has_spans && q->scope.secondary_id != 0;
 
-    kvs_buf_u8(b, VERSION_FORMS);
-    kvs_buf_u8(b, (uint8_t)q->range.descending);
+    kvs_buf_u8(b, version_of(q));
+    kvs_buf_u8(b, (uint8_t)q->descending);
     kvs_buf_u8(b, (uint8_t)q->with_value);
     kvs_buf_u8(b, (uint8_t)(q->is_from_any ? READ_ANY : q->read));
     kvs_buf_u32(b, q->table_id);
-    kvs_buf_u32(b, q->range.secondary_id);
+    kvs_buf_u32(b, q->scope.secondary_id);
     kvs_buf_u64(b, sh->quota.of[MEASURE_ITEMS]);
     kvs_buf_u64(b, sh->quota.of[MEASURE_BYTES]);
     kvs_buf_u64(b, q->now_ms);
-    put_slice(b, q->prefix);
-    put_slice(b, q->low);
-    put_slice(b, q->high);
-    put_slice(b, share_after(sh));
+    slice_put(b, q->prefix);
+    slice_put(b, has_bounds ? q->scope.spans[0].low : q->start);
+    slice_put(b, has_bounds ? q->scope.spans[0].high : q->end);
+    slice_put(b, share_after(sh));
     kvs_buf_u64(b, sh->quota.of[MEASURE_ENTRIES]);
     kvs_buf_u64(b, sh->quota.of[MEASURE_COST]);
-    put_slice(b, q->forms.where);
-    put_slice(b, q->forms.select);
+    slice_put(b, q->forms.where);
+    slice_put(b, q->forms.select);
+    if (q->has_spans) {
+        scope_put(b, &q->scope);
+        kvs_buf_u8(b, (uint8_t)share_includes_after(sh));
+        kvs_buf_u8(b, (uint8_t)q->is_backward);
+        kvs_buf_u32(b, q->portion);
+        slice_put(b, q->through);
+    }
     kvs_buf_u32(b, sh->partition_count);
     for (uint32_t i = 0; i < l->partition_count; i++) {
         if (l->owners[i] == sh->owner) {
@@ -200,7 +214,7 @@ void share_respond(struct list *l, const struct page *page)
     for (uint32_t i = 0; i < count; i++) {
         kvs_buf_u32(&b, rows[i].row->position_len);
         kvs_buf_u32(&b, rows[i].row->json_len);
-        if (l->away_version == VERSION_FORMS) {
+        if (l->away_version >= VERSION_FORMS) {
             kvs_buf_u32(&b, rows[i].row->cost);
             kvs_buf_u8(&b, (uint8_t)rows[i].row->kind);
         }
@@ -227,13 +241,6 @@ void share_refuse(struct storage *s, struct kvs_request *req, uint32_t version,
     kvs_complete(s->host, req);
 }
 
-static struct kvs_slice take_slice(struct kvs_reader *in)
-{
-    uint32_t len = kvs_read_u32(in);
-
-    return len == UINT32_MAX ? kvs_slice(NULL, 0) : kvs_read_bytes(in, len);
-}
-
 static int is_within(uint64_t limit, uint64_t most)
 {
     return limit >= 1 && limit <= most;
@@ -242,9 +249,12 @@ static int is_within(uint64_t limit, uint64_t most)
 static int query_is_valid(const struct query *q)
 {
     const uint64_t *page = q->page.of;
-    size_t key_max = q->range.secondary_id == 0 ? KVS_KEY_SIZE_MAX : KVS_INDEX_MAP_KEY_MAX;
+    size_t key_max = q->scope.secondary_id == 0 ? KVS_KEY_SIZE_MAX : KVS_INDEX_MAP_KEY_MAX;
 
-    if (q->prefix.len > key_max || q->low.len > key_max || q->high.len > key_max) {
+    if (q->prefix.len > key_max || q->start.len > key_max || q->end.len > key_max) {
+        return 0;
+    }
+    if (q->after.len > KVS_INDEX_MAP_KEY_MAX || q->through.len > KVS_INDEX_MAP_KEY_MAX) {
         return 0;
     }
     if (query_is_bounded(q) ? !is_within(page[MEASURE_ENTRIES], EXAMINED_MAX)
@@ -257,20 +267,33 @@ static int query_is_valid(const struct query *q)
     return q->counts || is_within(page[MEASURE_ITEMS], KVS_LIST_LIMIT_MAX);
 }
 
-static int read_query(struct kvs_reader *in, uint8_t version, struct query *q)
+/* Before version 4, the bounds are keys for a list, and positions for an index query. */
+static void scope_derive(struct query *q, struct kvs_arena *arena)
+{
+    if (q->scope.secondary_id == 0) {
+        scope_of_keys(&q->scope, arena, q->prefix, q->start, q->end);
+        return;
+    }
+    q->scope.spans = kvs_arena_xcalloc(arena, sizeof *q->scope.spans);
+    q->scope.spans[0] = (struct span){.low = q->start, .high = q->end};
+    q->scope.span_count = 1;
+}
+
+static int read_query(struct kvs_reader *in, struct kvs_arena *arena, uint8_t version,
+                      struct query *q)
 {
     uint64_t *page = q->page.of, bytes;
 
-    if (!in->failed && version != VERSION_PLAIN && version != VERSION_FORMS) {
+    if (!in->failed && (version < VERSION_PLAIN || version > VERSION_SPANS)) {
         return KVS_EFORMAT;
     }
-    q->range.descending = kvs_read_u8(in) == 1;
+    q->descending = kvs_read_u8(in) == 1;
     q->with_value = kvs_read_u8(in) == 1;
     q->read = kvs_read_u8(in);
     q->is_from_any = q->read == READ_ANY;
     q->read = q->read == READ_UNCOMMITTED ? READ_UNCOMMITTED : READ_COMMITTED;
     q->table_id = kvs_read_u32(in);
-    q->range.secondary_id = kvs_read_u32(in);
+    q->scope.secondary_id = kvs_read_u32(in);
     page[MEASURE_ITEMS] = kvs_read_u64(in);
     bytes = kvs_read_u64(in);
     page[MEASURE_BYTES] = bytes == 0                     ? 1
@@ -279,17 +302,30 @@ static int read_query(struct kvs_reader *in, uint8_t version, struct query *q)
     page[MEASURE_ENTRIES] = page[MEASURE_COST] = UNLIMITED;
     q->counts = page[MEASURE_ITEMS] == UNLIMITED;
     q->now_ms = kvs_read_u64(in);
-    q->prefix = take_slice(in);
-    q->low = take_slice(in);
-    q->high = take_slice(in);
-    q->range.after = take_slice(in);
-    if (version == VERSION_FORMS) {
+    q->prefix = slice_take(in);
+    q->start = slice_take(in);
+    q->end = slice_take(in);
+    q->after = slice_take(in);
+    if (version >= VERSION_FORMS) {
         page[MEASURE_ENTRIES] = kvs_read_u64(in);
         page[MEASURE_COST] = kvs_read_u64(in);
-        q->forms.where = take_slice(in);
-        q->forms.select = take_slice(in);
+        q->forms.where = slice_take(in);
+        q->forms.select = slice_take(in);
     }
-    return !in->failed && query_is_valid(q) ? 0 : KVS_EINVAL;
+    if (version == VERSION_SPANS) {
+        scope_take(in, arena, &q->scope);
+        q->includes_after = kvs_read_u8(in) == 1;
+        q->is_backward = kvs_read_u8(in) == 1;
+        q->portion = kvs_read_u32(in);
+        q->through = slice_take(in);
+    }
+    if (in->failed || !query_is_valid(q)) {
+        return KVS_EINVAL;
+    }
+    if (version < VERSION_SPANS) {
+        scope_derive(q, arena);
+    }
+    return 0;
 }
 
 /* Reads the numbers of the partitions, which follow the query. */
@@ -316,7 +352,7 @@ void items_share(void *self, struct kvs_request *req)
     const struct table *t;
     const char *detail;
     struct list *l;
-    int rc = read_query(&in, version, &q);
+    int rc = read_query(&in, &req->arena, version, &q);
 
     if (rc == 0) {
         rc = forms_check(&req->arena, &q.forms,
@@ -337,7 +373,7 @@ void items_share(void *self, struct kvs_request *req)
     if (l == NULL) {
         return;
     }
-    if (read_partitions(&in, l) != 0 || (q.range.secondary_id == 0 && !t->ordered)) {
+    if (read_partitions(&in, l) != 0 || (q.scope.secondary_id == 0 && !t->ordered)) {
         peer_refuse(s, req, KVS_EINVAL, "items.share");
         return;
     }

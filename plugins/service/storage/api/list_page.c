@@ -138,7 +138,7 @@ static void count_go_on(struct list *l, struct page *page)
 void page_merge(struct list *l, struct page *ret)
 {
     struct heap h = {.at = kvs_arena_xcalloc(&l->req->arena, l->share_count * sizeof *h.at),
-                     .descending = l->q.range.descending};
+                     .descending = l->q.descending};
 
     *ret = (struct page){.amount = l->counted};
     kvs_buf_init(&ret->rows, l->svc->host, &list_memory);
@@ -189,37 +189,68 @@ static void put_values(const struct page *page, struct kvs_buf *b)
     }
 }
 
-static const char *next_make(struct list *l, const struct page *page)
+static void rows_reverse(const struct page *page)
 {
-    struct cursor c = {.query = l->q.hash,
-                       .table_id = l->q.first_id,
-                       .secondary_id = l->q.range.secondary_id,
-                       .position = page->last};
+    struct page_row *rows = (struct page_row *)(void *)page->rows.ptr;
 
-    return query_is_bounded(&l->q) ? cursor_make_secret(l->svc, &l->req->arena, &c)
-                                   : cursor_make(l->svc, &l->req->arena, &c);
+    for (size_t i = 0, end = page->rows.len / sizeof *rows; i + 1 < end; i++, end--) {
+        struct page_row first = rows[i];
+
+        rows[i] = rows[end - 1];
+        rows[end - 1] = first;
+    }
 }
 
-static void put_headers(struct list *l, const struct page *page, const char *next)
+/* The cursors at both ends of a page; NULL where nothing follows. */
+struct ends {
+    const char *previous, *next;
+};
+
+static struct ends ends_make(struct list *l, const struct page *page)
+{
+    const struct query *q = &l->q;
+    struct kvs_arena *arena = &l->req->arena;
+    struct cursor c = {.query = q->is_backward ? hash_flipped(q->hash) : q->hash,
+                       .table_id = q->first_id,
+                       .secondary_id = q->scope.secondary_id,
+                       .position = page->last};
+    const char *near =
+        q->has_spans && q->cursor.ptr != NULL ? kvs_arena_xstrdup(arena, q->cursor) : NULL;
+    const char *far = NULL;
+
+    if (page->more) {
+        far = query_is_bounded(q) ? cursor_make_secret(l->svc, arena, &c)
+                                  : cursor_make(l->svc, arena, &c);
+    }
+    return q->is_backward ? (struct ends){far, near} : (struct ends){near, far};
+}
+
+static void put_headers(struct list *l, const struct page *page, struct ends ends)
 {
     if (query_is_bounded(&l->q)) {
         kvs_response_header(l->req, "KVS-Examined",
                             render_number(&l->req->arena, page->amount.of[MEASURE_ENTRIES]));
     }
-    if (next != NULL) {
-        kvs_response_header(l->req, "KVS-Next", next);
+    if (ends.previous != NULL) {
+        kvs_response_header(l->req, "KVS-Previous", ends.previous);
+    }
+    if (ends.next != NULL) {
+        kvs_response_header(l->req, "KVS-Next", ends.next);
     }
 }
 
-static void put_members(const struct list *l, const struct page *page, const char *next,
+static void put_members(const struct list *l, const struct page *page, struct ends ends,
                         struct kvs_buf *b)
 {
     if (query_is_bounded(&l->q)) {
         kvs_buf_append_str(b, ",\"examined\":");
         kvs_json_u64(b, page->amount.of[MEASURE_ENTRIES]);
     }
-    if (next != NULL) {
-        kvs_json_text(b, "next", next);
+    if (ends.previous != NULL) {
+        kvs_json_text(b, "previous", ends.previous);
+    }
+    if (ends.next != NULL) {
+        kvs_json_text(b, "next", ends.next);
     }
     kvs_buf_append_str(b, "}\n");
 }
@@ -228,14 +259,17 @@ static void put_members(const struct list *l, const struct page *page, const cha
 void page_respond(struct list *l, const struct page *page)
 {
     struct kvs_request *req = l->req;
-    const char *next;
+    struct ends ends;
     struct kvs_buf b;
 
     if (page->is_too_costly) {
         kvs_refuse(req, 413, "too_large", TOO_COSTLY);
         return;
     }
-    next = page->more ? next_make(l, page) : NULL;
+    ends = ends_make(l, page);
+    if (l->q.is_backward) {
+        rows_reverse(page);
+    }
     kvs_buf_init(&b, l->svc->host, &list_memory);
     if (l->q.counts) {
         kvs_buf_append_str(&b, "{\"count\":");
@@ -244,10 +278,10 @@ void page_respond(struct list *l, const struct page *page)
         put_items(l, page, &b);
     }
     if (l->q.ndjson) {
-        put_headers(l, page, next);
+        put_headers(l, page, ends);
     }
     if (l->q.counts || !l->q.ndjson) {
-        put_members(l, page, next, &b);
+        put_members(l, page, ends, &b);
     }
     kvs_response_header(req, "Vary", "Accept");
     if (l->q.is_lean) {

@@ -11,6 +11,24 @@
 #define WORK_PER_ENTRY UINT64_C(128)
 #define WORK_PER_REST  (64u * WORK_PER_ENTRY) /* for CURSOR_SKIP_MAX invisible entries */
 
+/* A cursor in one span of one partition. */
+struct source {
+    struct partition_cursor cursor;
+    uint32_t head_size;
+};
+
+/* The heap of sources, and their memory for one round. */
+struct sources {
+    struct heap heap;
+    struct source *all;
+    struct kvs_arena arena;
+};
+
+static struct kvs_slice position_of(const struct source *s)
+{
+    return kvs_slice(s->cursor.position.ptr + s->head_size, s->cursor.position.len - s->head_size);
+}
+
 /* Appends the JSON of a row, if it needs any. */
 static void item_judge(struct share *sh, struct parsed_forms *forms,
                        const struct partition_cursor *c, struct row *row)
@@ -40,26 +58,27 @@ static void item_judge(struct share *sh, struct parsed_forms *forms,
     kvs_arena_fini(&arena);
 }
 
+/* Two partition keys can have the same tag. */
 static int is_foreign(const struct query *q, const struct partition_cursor *c)
 {
-    return q->owner.ptr != NULL && !kvs_slice_eq(c->item.partition_key, q->owner);
+    return q->scope.owner.ptr != NULL && !kvs_slice_eq(c->item.partition_key, q->scope.owner);
 }
 
 /* Returns the work that this has taken. */
 static uint64_t row_add(struct share *sh, struct parsed_forms *forms,
-                        const struct partition_cursor *c)
+                        const struct partition_cursor *c, struct kvs_slice position)
 {
     struct row row = {.position_at = (uint32_t)sh->positions.len,
-                      .position_len = (uint32_t)c->position.len,
+                      .position_len = (uint32_t)position.len,
                       .json_at = (uint32_t)sh->json.len,
-                      .cost = (uint32_t)c->position.len,
+                      .cost = (uint32_t)position.len,
                       .kind = ROW_MISS};
 
     if (!is_foreign(&sh->list->q, c)) {
         item_judge(sh, forms, c, &row);
     }
     row.json_len = (uint32_t)sh->json.len - row.json_at;
-    kvs_buf_append(&sh->positions, c->position.ptr, c->position.len);
+    kvs_buf_append(&sh->positions, position.ptr, position.len);
     kvs_buf_append(&sh->rows, &row, sizeof row);
     amount_add(&sh->filled, &row);
     sh->is_blocked = row.kind == ROW_TOO_COSTLY;
@@ -67,15 +86,30 @@ static uint64_t row_add(struct share *sh, struct parsed_forms *forms,
     return (uint64_t)row.cost + row.json_len + (row.json_len > 0 ? c->item.value.len : 0);
 }
 
-/* Writes the rows of this loop. Returns 1 if it has to continue in another round. */
+static void sources_step(struct heap *h)
+{
+    struct source *first = h->at[0].source;
+
+    partition_next(&first->cursor);
+    if (first->cursor.valid) {
+        heap_advance(h, position_of(first));
+    } else {
+        heap_pop(h);
+    }
+}
+
+/* Writes the rows of this loop. Returns 1 if it has to continue in another round. An item that has
+ * several of the values of `in` has the same position in each of their spans. */
 static int walk(struct share *sh, struct parsed_forms *forms, struct heap *h)
 {
     const struct query *q = &sh->list->q;
+    struct kvs_slice added = {0};
     uint64_t work = 0;
 
     heap_order(h);
     while (h->count > 0) {
-        struct partition_cursor *c = h->at[0].source;
+        const struct partition_cursor *c = &((struct source *)h->at[0].source)->cursor;
+        struct kvs_slice position = h->at[0].position;
 
         if (c->undecided) { /* the page ends before this item */
             sh->more = sh->is_blocked = share_row_count(sh) > 0;
@@ -84,47 +118,39 @@ static int walk(struct share *sh, struct parsed_forms *forms, struct heap *h)
         }
         if (c->rests) {
             work += WORK_PER_REST;
-        } else if (is_foreign(q, c) && !query_is_bounded(q)) {
+        } else if ((q->scope.span_count > 1 && kvs_slice_eq(position, added)) ||
+                   (is_foreign(q, c) && !query_is_bounded(q))) {
             work += WORK_PER_ENTRY;
         } else if (sh->is_blocked || amount_reaches(&sh->filled, &sh->quota)) {
             sh->more = 1;
             return 0;
         } else {
-            work += WORK_PER_ENTRY + row_add(sh, forms, c);
+            work += WORK_PER_ENTRY + row_add(sh, forms, c, position);
+            added = position;
         }
-        if (work > ROUND_WORK) {
+        sources_step(h);
+        if (work > ROUND_WORK && h->count > 0 && !kvs_slice_eq(h->at[0].position, position)) {
             kvs_buf_clear(&sh->after);
-            kvs_buf_append(&sh->after, c->position.ptr, c->position.len);
+            kvs_buf_append(&sh->after, position.ptr, position.len);
             return 1;
-        }
-        partition_next(c);
-        if (c->valid) {
-            heap_advance(h, c->position);
-        } else {
-            heap_pop(h);
         }
     }
     return 0;
 }
 
 /* Each round parses the forms anew, because it cannot share them with other loops. */
-static int walk_with_forms(struct share *sh, struct heap *h)
+static int walk_with_forms(struct share *sh, struct sources *s)
 {
     const struct forms *texts = &sh->list->q.forms;
     struct parsed_forms *forms = NULL;
     struct forms_result result;
-    struct kvs_arena arena;
-    int more = 0;
 
-    kvs_arena_init(&arena, sh->list->svc->host, NULL, 0);
-    if (h->count > 0 && forms_are_given(texts) &&
-        forms_parse(&arena, texts, &forms, &result) != FORMS_DONE) {
+    if (s->heap.count > 0 && forms_are_given(texts) &&
+        forms_parse(&s->arena, texts, &forms, &result) != FORMS_DONE) {
         sh->no_memory = 1; /* they have been valid before */
-    } else {
-        more = walk(sh, forms, h);
+        return 0;
     }
-    kvs_arena_fini(&arena);
-    return more;
+    return walk(sh, forms, &s->heap);
 }
 
 static int is_asked(const struct share *sh, const struct table *t, uint32_t i)
@@ -164,49 +190,124 @@ static int may_tell(struct share *sh, const struct table *t)
     return 1;
 }
 
-/* Opens a cursor in `room` for each partition of this loop. */
-static int cursors(struct share *sh, const struct table *t, struct partition_cursor *room,
-                   struct heap *h)
+struct partition *share_partition(struct share *sh, const struct table *t, uint32_t number)
 {
-    const struct query *q = &sh->list->q;
-    struct cursor_range range = q->range;
+    uint32_t secondary_id = sh->list->q.scope.secondary_id;
+    const struct part *part = t->parts[number];
 
-    range.after = share_after(sh);
-    for (uint32_t i = 0; i < t->partition_count; i++) {
-        struct partition_cursor *c = &room[h->count];
-        struct partition *p;
-
-        if (!is_asked(sh, t, i)) {
-            continue;
-        }
-        if (!may_read(sh, t->parts[i])) {
-            sh->not_leader = 1;
-            sh->too_few = t->parts[i] != NULL && partition_too_few(t->parts[i]->partition);
-            return 0;
-        }
-        p = t->parts[i]->partition;
-        if (range.secondary_id != 0 && partition_secondary_state(p, range.secondary_id) != 2) {
-            sh->building = 1;
-            return 0;
-        }
-        partition_seek_range(p, &range, q->read, q->now_ms, c);
-        if (c->valid) {
-            h->at[h->count++] = (struct heap_entry){c->position, c};
-        }
+    if (sh->not_leader || sh->building || !is_asked(sh, t, number)) {
+        return NULL;
     }
-    return 1;
+    if (!may_read(sh, part)) {
+        sh->not_leader = 1;
+        sh->too_few = part != NULL && partition_too_few(part->partition);
+        return NULL;
+    }
+    sh->building =
+        secondary_id != 0 && partition_secondary_state(part->partition, secondary_id) != 2;
+    return sh->building ? NULL : part->partition;
 }
 
-void share_weigh(struct share *sh)
+/* The position in a span after which the share continues. No entry is longer than the result. */
+static struct kvs_slice span_after(struct share *sh, const struct span *span,
+                                   struct kvs_arena *arena)
+{
+    struct kvs_slice after = share_after(sh);
+    char *joined;
+
+    if (after.ptr == NULL || span->head_size == 0) {
+        return after;
+    }
+    joined = kvs_arena_xcalloc(arena, span->head_size + after.len);
+    memcpy(joined, span->low.ptr, span->head_size);
+    memcpy(joined + span->head_size, after.ptr, after.len);
+    return kvs_slice(joined, timing_at_most(span->head_size + after.len, KVS_INDEX_MAP_KEY_MAX));
+}
+
+static void source_add(const struct query *q, struct sources *s, struct partition *p,
+                       const struct cursor_range *range, uint32_t head_size)
+{
+    struct source *added = &s->all[s->heap.count];
+
+    added->head_size = head_size;
+    partition_seek_range(p, range, q->read, q->now_ms, &added->cursor);
+    if (added->cursor.valid) {
+        s->heap.at[s->heap.count++] = (struct heap_entry){position_of(added), added};
+    }
+}
+
+static void span_open(struct share *sh, const struct table *t, const struct span *span,
+                      struct sources *s)
+{
+    const struct query *q = &sh->list->q;
+    struct cursor_range range = {.secondary_id = q->scope.secondary_id,
+                                 .descending = q->descending,
+                                 .low = span->low,
+                                 .high = span->high,
+                                 .after = span_after(sh, span, &s->arena),
+                                 .includes_after = share_includes_after(sh),
+                                 .is_reversed = q->is_backward,
+                                 .reads_values = !q->counts || forms_are_given(&q->forms),
+                                 .owner = q->scope.owner};
+
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        struct partition *p = share_partition(sh, t, i);
+
+        if (p != NULL && range.owner.ptr != NULL) {
+            range.source = SOURCE_NAMESAKE;
+            source_add(q, s, p, &range, span->head_size);
+            range.source = SOURCE_TWIN;
+        }
+        if (p != NULL) {
+            source_add(q, s, p, &range, span->head_size);
+        }
+    }
+}
+
+static void share_hold(struct share *sh, uint64_t more_bytes)
 {
     struct list *l = sh->list;
-    uint64_t bytes = 2 * (sh->json.len + sh->positions.len + sh->rows.len);
+    uint64_t bytes = more_bytes + 2 * (sh->json.len + sh->positions.len + sh->rows.len);
 
     sh->no_memory |= sh->json.failed || sh->positions.failed || sh->rows.failed || sh->after.failed;
     sh->no_memory |= !share_reserve(l->svc->host, &sh->memory, &l->reserved_bytes, bytes, 1);
     if (sh->no_memory) { /* the other shares may take long */
         kvs_buf_fini(&sh->json);
     }
+}
+
+/* Returns 1 if it has to continue in another round. */
+static int rows_read(struct share *sh, const struct table *t)
+{
+    const struct query *q = &sh->list->q;
+    size_t count =
+        (size_t)sh->partition_count * q->scope.span_count * (q->scope.owner.ptr != NULL ? 2 : 1);
+    struct sources s = {.heap.descending = q->descending};
+    int more = 0;
+
+    if (q->scope.span_count > 1) {
+        share_hold(sh, count * sizeof *s.all);
+    }
+    if (sh->no_memory) {
+        return 0;
+    }
+    kvs_arena_init(&s.arena, sh->list->svc->host, NULL, 0);
+    s.all = kvs_arena_alloc(&s.arena, count * sizeof *s.all);
+    s.heap.at = kvs_arena_alloc(&s.arena, count * sizeof *s.heap.at);
+    sh->no_memory |= s.all == NULL || s.heap.at == NULL;
+    for (uint32_t i = 0; i < q->scope.span_count && !sh->no_memory; i++) {
+        span_open(sh, t, &q->scope.spans[i], &s);
+    }
+    if (!sh->no_memory && !sh->not_leader && !sh->building) {
+        more = walk_with_forms(sh, &s);
+    }
+    kvs_arena_fini(&s.arena);
+    return more;
+}
+
+void share_weigh(struct share *sh)
+{
+    share_hold(sh, 0);
 }
 
 int share_has_turn(struct share *sh)
@@ -241,9 +342,6 @@ int share_run(struct share *sh)
     const struct kvs_host *host = s->host;
     const struct loop *l = &s->loops[sh->loop];
     const struct table *t = l->map == NULL ? NULL : map_table_by_id(l->map, sh->list->q.table_id);
-    struct heap h = {.descending = sh->list->q.range.descending};
-    struct partition_cursor *room;
-    size_t bytes, n;
     int more = 0;
 
     if (t == NULL || t->naming != sh->list->q.naming) {
@@ -252,19 +350,14 @@ int share_run(struct share *sh)
         return 0;
     }
     KVS_ASSERT(host, t->partition_count == sh->list->partition_count);
-    n = sh->partition_count;
-    bytes = n * (sizeof *room + sizeof *h.at);
-    room = kvs_alloc(host, &list_memory, bytes);
-    if (room == NULL) {
-        sh->no_memory = 1;
-        return 0;
+    if (sh->list->q.portion != 0) {
+        ranks_read(sh, t);
+    } else {
+        more = rows_read(sh, t);
     }
-    h.at = (struct heap_entry *)(void *)(room + n);
-    if (cursors(sh, t, room, &h)) {
-        more = walk_with_forms(sh, &h);
-        sh->not_leader |= !may_tell(sh, t);
+    if (!sh->not_leader && !sh->building && !may_tell(sh, t)) {
+        sh->not_leader = 1;
     }
-    kvs_free(host, &list_memory, room, bytes);
     share_weigh(sh);
     return more && !sh->not_leader && !sh->no_memory;
 }

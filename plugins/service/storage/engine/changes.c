@@ -20,20 +20,19 @@
 
 /* ---- positions ------------------------------------------------------------------------------- */
 
-/* The position at `offset`. Its epoch is that of the record before. */
-static struct version position_at(const struct partition *p, uint64_t offset)
+struct version log_position(const struct partition *p, uint64_t offset)
 {
     return (struct version){offset == 0 ? 0 : partition_epoch_at(p, offset - 1), offset};
 }
 
 struct version partition_now(const struct partition *p)
 {
-    return position_at(p, p->hw);
+    return log_position(p, p->hw);
 }
 
 struct version partition_passed(const struct partition *p)
 {
-    return position_at(p, p->purged);
+    return log_position(p, p->purged);
 }
 
 int partition_follows(const struct partition *p, struct version at)
@@ -65,12 +64,15 @@ static uint32_t kind_of(const struct record *r, const struct kvs_batch_header *h
                                                  : CHANGE_DELETE;
 }
 
-static int is_copied(const struct copied *c, const struct record *r)
+/* A client may have seen items beyond its cursor before it was interrupted, so it gets every
+ * delete. */
+static int is_wanted(const struct copied *c, const struct record *r)
 {
     char room[NAME_SIZE_MAX];
 
-    return c == NULL || kvs_slice_cmp(name_make(r->key, r->partition_key, room),
-                                      kvs_slice(c->name, c->len)) <= 0;
+    return c == NULL || c->is_all || r->kind == RECORD_DELETE ||
+           kvs_slice_cmp(name_make(r->key, r->partition_key, room), kvs_slice(c->name, c->len)) <=
+               0;
 }
 
 static void take_record(const struct change_reader *r, uint32_t kind, const struct record *one,
@@ -103,7 +105,7 @@ static int take_records(const struct kvs_batch_header *h, struct kvs_slice raw,
             uint32_t kind = kind_of(&one, h);
 
             r->at = (struct version){version.epoch, version.offset + 1};
-            if (kind != 0 && !key_is_of_note(one.key) && is_copied(r->copied, &one)) {
+            if (kind != 0 && !key_is_of_note(one.key) && is_wanted(r->copied, &one)) {
                 take_record(r, kind, &one, version,
                             one.origin.time_ms != 0 ? one.origin.time_ms : h->append_time_ms);
             }
@@ -178,38 +180,132 @@ int partition_changes(struct partition *p, struct change_reader *r)
     return 0;
 }
 
-void partition_copy_on(struct partition *p, struct kvs_slice prefix, struct copied *c,
-                       struct change_reader *r)
+/* ---- items ----------------------------------------------------------------------------------- */
+
+static void take_item(const struct partition *p, uint32_t kind, const struct item *it,
+                      struct change_reader *r)
 {
-    char room[NAME_SIZE_MAX];
-    struct kvs_slice begin = name_from(prefix, room);
-    struct kvs_index_cursor at;
+    char room[KVS_KEY_SIZE_MAX];
+    struct record one = version_record(p, it, room);
+
+    take_record(r, kind, &one, item_version(p, it), 0);
+    r->room -= (int64_t)one.value.len;
+}
+
+/* The cursor that comes first, or NULL if both have ended. */
+static struct partition_cursor *first_of(struct partition_cursor *a, struct partition_cursor *b)
+{
+    if (!b->valid) {
+        return a->valid ? a : NULL;
+    }
+    return a->valid && kvs_slice_cmp(a->position, b->position) < 0 ? a : b;
+}
+
+int partition_copy_on(struct partition *p, struct cursor_range range, uint64_t now_ms,
+                      struct copied *c, struct change_reader *r)
+{
+    struct partition_cursor all, namesake, *at;
 
     KVS_DASSERT(p->host, "C5", r->at.offset == p->hw);
-    p->conf.index->seek(p->index, c->len == 0 ? begin : kvs_slice(c->name, c->len),
-                        c->len == 0 ? KVS_INDEX_GE : KVS_INDEX_GT, &at);
-    while (at.entry != NULL && r->room > 0) {
-        struct kvs_slice name = item_name(at.entry);
-        /* Expired items are copied too, since a later touch may have extended them. */
-        const struct item *it = version_visible(p, at.entry, READ_COMMITTED);
-
-        if (name.len < begin.len || memcmp(name.ptr, begin.ptr, begin.len) != 0) {
-            at.entry = NULL;
-            break;
-        }
-        r->room -= LOOK_BYTES;
-        if (it != NULL) {
-            char parts[KVS_KEY_SIZE_MAX];
-            struct record one = version_record(p, it, parts);
-
-            take_record(r, CHANGE_COPY, &one, item_version(p, it), 0);
-            r->room -= (int64_t)one.value.len;
-        }
-        memcpy(c->name, name.ptr, name.len);
-        c->len = (uint32_t)name.len;
-        p->conf.index->next(&at);
+    if (c->len > 0 && kvs_slice_cmp(kvs_slice(c->name, c->len), range.low) >= 0) {
+        range.after = kvs_slice(c->name, c->len);
     }
-    c->is_all = at.entry == NULL;
+    range.reads_values = 1;
+    namesake.valid = 0;
+    if (range.owner.ptr != NULL) {
+        range.source = SOURCE_NAMESAKE;
+        partition_seek_range(p, &range, READ_COMMITTED, now_ms, &namesake);
+        range.source = SOURCE_TWIN;
+    }
+    partition_seek_range(p, &range, READ_COMMITTED, now_ms, &all);
+    while ((at = first_of(&all, &namesake)) != NULL && r->room > 0) {
+        r->room -= (int64_t)(at->rests ? CURSOR_SKIP_MAX : 1) * LOOK_BYTES;
+        if (!at->rests) {
+            take_item(p, CHANGE_COPY, at->item.item, r);
+        }
+        memcpy(c->name, at->position.ptr, at->position.len);
+        c->len = (uint32_t)at->position.len;
+        partition_next(at);
+    }
+    return at == NULL;
+}
+
+void partition_take_touched(struct partition *p, const struct log_change *c,
+                            struct change_reader *r)
+{
+    const struct item *it =
+        version_visible(p, newest_version(p, c->key, c->partition_key), READ_COMMITTED);
+
+    if (it != NULL && item_offset(it) == c->version.offset) {
+        take_item(p, CHANGE_PUT, it, r);
+    }
+}
+
+/* ---- the keys of a change -------------------------------------------------------------------- */
+
+struct positions_visit {
+    const struct secondary *index;
+    struct kvs_slice name;
+    void (*fn)(void *arg, struct kvs_slice position);
+    void *arg;
+};
+
+static int position_visit(void *visit, struct secondary *s, struct kvs_slice encoded)
+{
+    const struct positions_visit *v = visit;
+    char position[POSITION_SIZE_MAX + NAME_SIZE_MAX];
+
+    if (s == v->index) {
+        size_t len = position_of_value(s->def.type, encoded, position);
+
+        memcpy(position + len, v->name.ptr, v->name.len);
+        v->fn(v->arg, kvs_slice(position, len + v->name.len));
+    }
+    return 0;
+}
+
+void partition_change_positions(struct partition *p, const struct log_change *c,
+                                uint32_t secondary_id,
+                                void (*fn)(void *arg, struct kvs_slice position), void *arg)
+{
+    char room[NAME_SIZE_MAX];
+    struct positions_visit v = {secondary_find(p, secondary_id),
+                                name_make(c->key, c->partition_key, room), fn, arg};
+
+    if (secondary_id == 0) {
+        fn(arg, v.name);
+    } else {
+        (void)secondary_keys_of(c->indexes, c->value,
+                                &(struct key_visit){p, position_visit, &v, .only = v.index});
+    }
+}
+
+struct keys_visit {
+    struct kvs_arena *arena;
+    const struct item_index **end;
+};
+
+static int key_keep(void *visit, struct secondary *s, struct kvs_slice encoded)
+{
+    struct keys_visit *v = visit;
+    struct item_index *key = kvs_arena_xcalloc(v->arena, sizeof *key);
+
+    *key = (struct item_index){NULL, s->def.name, s->def.type,
+                               kvs_slice(kvs_arena_xstrdup(v->arena, encoded), encoded.len)};
+    *v->end = key;
+    v->end = &key->next;
+    return 0;
+}
+
+const struct item_index *partition_change_keys(struct partition *p, const struct log_change *c,
+                                               struct kvs_arena *arena)
+{
+    const struct item_index *first = NULL;
+    struct keys_visit v = {arena, &first};
+
+    (void)secondary_keys_of(c->indexes, c->value,
+                            &(struct key_visit){p, key_keep, &v, .skips_compound = 1});
+    return first;
 }
 
 void partition_change_indexes(struct partition *p, const struct log_change *c,

@@ -23,11 +23,12 @@ struct log_change {
     uint32_t change_count;
 };
 
-/* How far the items of a partition have been copied, in the order of their names. */
+/* How far the items of a partition have been copied, in the order of their positions in an
+ * index. */
 struct copied {
-    uint32_t len;    /* length of the last name copied; 0: none yet */
+    uint32_t len;    /* length of the last position copied; 0: none yet */
     uint32_t is_all; /* the copy is complete */
-    char name[NAME_SIZE_MAX];
+    char name[KVS_INDEX_MAP_KEY_MAX];
 };
 
 /* Reads changes from a position in the log. A position means the same on every replica: it follows
@@ -36,7 +37,7 @@ struct change_reader {
     struct version at; /* advances after each batch */
     int64_t room; /* how many bytes may still be read; no batch is started if nothing is left */
     uint32_t is_within_unit; /* the last batch that was read is continued by the next */
-    /* If not NULL, only changes of items that were already copied are returned. */
+    /* If not NULL, puts and touches are only returned for items that were already copied. */
     const struct copied *copied;
     void (*take)(void *arg, const struct log_change *c);
     void *arg;
@@ -60,11 +61,21 @@ int partition_changes(struct partition *p, struct change_reader *r);
  * replaced since. Returns KVS_ENOTFOUND if the batches begin after r->at. */
 int partition_changes_of(struct partition *p, struct kvs_slice *batches, uint64_t end,
                          struct change_reader *r);
-/* Copies the next items whose keys start with `prefix`: calls r->take with CHANGE_COPY. All changes
- * up to partition_now must have been taken in the same round of the loop. The primary index must be
- * ordered. */
-void partition_copy_on(struct partition *p, struct kvs_slice prefix, struct copied *c,
-                       struct change_reader *r);
+/* Copies the next items of a range, if they have not expired at now_ms: calls r->take with
+ * CHANGE_COPY. All changes up to partition_now must have been taken in the same round of the loop.
+ * Returns 1 at the end of the range. */
+int partition_copy_on(struct partition *p, struct cursor_range range, uint64_t now_ms,
+                      struct copied *c, struct change_reader *r);
+/* D12: calls r->take with CHANGE_PUT for the item of a touch, unless it has changed since. */
+void partition_take_touched(struct partition *p, const struct log_change *c,
+                            struct change_reader *r);
+/* Calls fn with each position that a put has in an index; 0 is the primary one. */
+void partition_change_positions(struct partition *p, const struct log_change *c,
+                                uint32_t secondary_id,
+                                void (*fn)(void *arg, struct kvs_slice position), void *arg);
+/* The keys of a put, for item_view.indexes. */
+const struct item_index *partition_change_keys(struct partition *p, const struct log_change *c,
+                                               struct kvs_arena *arena);
 /* Calls fn for each index key that was given with a put, if its index still exists. */
 void partition_change_indexes(struct partition *p, const struct log_change *c,
                               void (*fn)(void *arg, const struct item_index *key), void *arg);

@@ -626,6 +626,13 @@ void partition_item_indexes(struct partition *p, const struct item_view *item,
 /* ---- waiting (watch.c) ----------------------------------------------------------------------- */
 
 /* Waits for a change of an item. Must be zeroed before its first use. */
+/* What is hashed of an item to find the watches of a kind. */
+struct watch_shape {
+    uint32_t length; /* of the beginning of its positions */
+    uint32_t secondary_id;
+    uint32_t has_owner;
+};
+
 struct partition_watch {
     /* Called once, as a task of the partition's loop, when an item with this key was committed,
      * this replica stopped leading, or it is being removed. The owner of the watch must then read
@@ -634,17 +641,21 @@ struct partition_watch {
     struct watch_ring ring;      /* private to the partition, like the following members */
     struct partition *partition; /* NULL after woken() was called */
     uint64_t hash;
-    uint32_t length; /* length of a watched prefix + 1; 0: a key is watched */
-    uint32_t reserved;
+    uint32_t has_shape; /* 0: a key is watched */
+    struct watch_shape shape;
+    /* If a record has fired it, the position before that record: no earlier one concerns it. */
+    struct version passed;
 };
 
 /* Calls woken() when something is committed for this key, with any partition key. No change is
  * missed if this is called in the same round of the loop as a read. Returns KVS_ENOMEM, or
  * KVS_ESTATE if the partition is being removed. */
 int partition_watch(struct partition *p, struct kvs_slice key, struct partition_watch *w);
-/* Like partition_watch, for all keys with this prefix. woken() may also be called because of other
- * keys. */
-int partition_watch_prefix(struct partition *p, struct kvs_slice prefix, struct partition_watch *w);
+/* Like partition_watch, for the items that have or had a position with this prefix in an index (0:
+ * the primary one), and this partition key unless its ptr is NULL. woken() may also be called
+ * because of other items. */
+int partition_watch_prefix(struct partition *p, uint32_t secondary_id, struct kvs_slice prefix,
+                           struct kvs_slice owner, struct partition_watch *w);
 static inline int partition_watches(const struct partition_watch *w)
 {
     return w->partition != NULL;

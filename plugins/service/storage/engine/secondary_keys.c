@@ -346,18 +346,23 @@ static int found_visit(struct kvs_slice value, struct key_visit *v)
     return 0;
 }
 
+int secondary_keys_of(struct kvs_slice given, struct kvs_slice value, struct key_visit *v)
+{
+    int rc = given_visit(given, v);
+
+    return rc != 0 ? rc : found_visit(value, v);
+}
+
 int secondary_keys_visit(const struct item *it, struct key_visit *v)
 {
     char room[KVS_KEY_SIZE_MAX];
     struct item_parts parts;
-    int rc;
 
     if (v->p->secondary_count == 0 || (it->flags & ITEM_TOMBSTONE) != 0 || it->type == TYPE_NOTE) {
         return 0;
     }
     item_parts(it, &parts, room);
-    rc = given_visit(parts.indexes, v);
-    return rc != 0 ? rc : found_visit(parts.value, v);
+    return secondary_keys_of(parts.indexes, parts.value, v);
 }
 
 int secondaries_each(struct partition *p, const struct item *it, secondary_key_fn *fn, void *arg)

@@ -3,10 +3,11 @@
  * Watches: requests that wait for a change of an item; see partition.h.
  *
  * Each committed record is checked once, in the order of the log, when it is purged. Its key is
- * looked up in a hash table of all watched keys, and once more for each length of a watched prefix.
- * The table stores only hashes of keys. So a watch may fire for another item, for example one with
- * the same key and another partition key; that does no harm, because the request reads the item
- * again. An empty record fires all watches.
+ * looked up in a hash table of all watched keys, and once more for each shape of a watched prefix:
+ * its length, its index, and whether it is limited to a partition key. In a secondary index, both
+ * the old and the new version are looked up (D15). The table stores only hashes of keys. So a watch
+ * may fire for another item, for example one with the same key and another partition key; that does
+ * no harm, because the request reads the item again. An empty record fires all watches.
  *
  * Watches that have fired are put into a queue. Each round of the loop calls a limited number of
  * their callbacks, so that a key with thousands of watches does not block the loop. */
@@ -68,14 +69,14 @@ static void forget(struct partition *p, struct partition_watch *w)
     ring_remove(w);
     w->partition = NULL;
     t->count--;
-    if (w->length == 0) {
+    if (!w->has_shape) {
         return;
     }
-    while (t->lengths[i].length != w->length - 1) {
+    while (memcmp(&t->shapes[i].shape, &w->shape, sizeof w->shape) != 0) {
         i++;
     }
-    if (--t->lengths[i].count == 0) {
-        t->lengths[i] = t->lengths[--t->length_count];
+    if (--t->shapes[i].count == 0) {
+        t->shapes[i] = t->shapes[--t->shape_count];
     }
 }
 
@@ -98,10 +99,18 @@ static void wake(struct partition *p, struct partition_watch *w)
 
 /* ---- the hash table -------------------------------------------------------------------------- */
 
-/* Hashes a key or a prefix, encoded as in the names of items (name.h). */
-static uint64_t hash_of(struct kvs_slice key, int is_prefix)
+/* The key is encoded as in the names of items (name.h). */
+static uint64_t hash_of_key(struct kvs_slice key)
 {
-    return XXH3_64bits_withSeed(key.ptr, key.len, (XXH64_hash_t)is_prefix);
+    return XXH3_64bits(key.ptr, key.len);
+}
+
+static uint64_t hash_of_prefix(const struct watch_shape *shape, struct kvs_slice position,
+                               struct kvs_slice owner)
+{
+    uint64_t seed = shape->has_owner ? XXH3_64bits(owner.ptr, owner.len) : 1;
+
+    return XXH3_64bits_withSeed(position.ptr, shape->length, seed + shape->secondary_id);
 }
 
 static struct watch_ring *bucket_of(const struct watches *t, uint64_t hash)
@@ -149,14 +158,13 @@ static int reserve(struct partition *p)
     return 0;
 }
 
-static int watch(struct partition *p, struct kvs_slice text, uint32_t length,
-                 struct partition_watch *w)
+static int watch(struct partition *p, uint64_t hash, struct partition_watch *w)
 {
     int rc = p->closing ? KVS_ESTATE : reserve(p);
 
     if (rc == 0) {
-        w->hash = hash_of(text, length > 0);
-        w->length = length;
+        w->hash = hash;
+        w->passed = (struct version){0};
         w->partition = p;
         ring_add(bucket_of(&p->watches, w->hash), w);
         p->watches.count++;
@@ -168,45 +176,58 @@ int partition_watch(struct partition *p, struct kvs_slice key, struct partition_
 {
     char room[NAME_SIZE_MAX];
 
-    return watch(p, name_from(key, room), 0, w);
+    w->has_shape = 0;
+    return watch(p, hash_of_key(name_from(key, room)), w);
 }
 
-/* Returns the index in `lengths` for watched prefixes of this length. If there are too many
- * different lengths, the prefix is cut to the next shorter one in the list. The last entry of the
- * list is for the empty prefix, which matches every key. */
-static uint32_t length_place(struct watches *t, uint32_t length)
+/* Whether a watch of the shape `wide` fires whenever one of the other does. */
+static int shape_covers(const struct watch_shape *wide, const struct watch_shape *other)
 {
-    uint32_t best = t->length_count;
+    return (wide->secondary_id == other->secondary_id ||
+            (wide->secondary_id == 0 && wide->length == 0)) &&
+           wide->length <= other->length && wide->has_owner <= other->has_owner;
+}
 
-    for (uint32_t i = 0; i < t->length_count; i++) {
-        if (t->lengths[i].length == length) {
+/* Returns the index in `shapes` for this shape. If there are too many, it takes the narrowest one
+ * that covers it. The last place is kept for the shape that covers all. */
+static uint32_t shape_place(struct watches *t, const struct watch_shape *shape)
+{
+    uint32_t best = t->shape_count;
+
+    for (uint32_t i = 0; i < t->shape_count; i++) {
+        const struct watch_shape *known = &t->shapes[i].shape;
+
+        if (memcmp(known, shape, sizeof *shape) == 0) {
             return i;
         }
-        if (t->lengths[i].length < length &&
-            (best == t->length_count || t->lengths[i].length > t->lengths[best].length)) {
+        if (shape_covers(known, shape) &&
+            (best == t->shape_count || shape_covers(&t->shapes[best].shape, known))) {
             best = i;
         }
     }
-    if (best == t->length_count || t->length_count < PREFIX_LENGTHS - 1) {
-        best = t->length_count++;
-        t->lengths[best].length = best < PREFIX_LENGTHS - 1 ? length : 0;
-        t->lengths[best].count = 0;
+    if (best == t->shape_count || t->shape_count < SHAPE_COUNT_MAX - 1) {
+        best = t->shape_count++;
+        t->shapes[best].shape = best < SHAPE_COUNT_MAX - 1 ? *shape : (struct watch_shape){0};
+        t->shapes[best].count = 0;
     }
     return best;
 }
 
-int partition_watch_prefix(struct partition *p, struct kvs_slice prefix, struct partition_watch *w)
+int partition_watch_prefix(struct partition *p, uint32_t secondary_id, struct kvs_slice prefix,
+                           struct kvs_slice owner, struct partition_watch *w)
 {
-    char room[NAME_SIZE_MAX];
-    struct kvs_slice text = name_from(prefix, room);
-    uint32_t at = length_place(&p->watches, (uint32_t)text.len);
+    struct watches *t = &p->watches;
+    uint32_t at =
+        shape_place(t, &(struct watch_shape){(uint32_t)prefix.len,
+                                             prefix.len > 0 ? secondary_id : 0, owner.ptr != NULL});
     int rc;
 
-    text.len = p->watches.lengths[at].length;
-    rc = watch(p, text, (uint32_t)text.len + 1, w);
-    p->watches.lengths[at].count += rc == 0;
-    if (p->watches.lengths[at].count == 0) {
-        p->watches.length_count--; /* the entry was added for this watch, which failed */
+    w->has_shape = 1;
+    w->shape = t->shapes[at].shape;
+    rc = watch(p, hash_of_prefix(&w->shape, prefix, owner), w);
+    t->shapes[at].count += rc == 0;
+    if (t->shapes[at].count == 0) {
+        t->shape_count--; /* the entry was added for this watch, which failed */
     }
     return rc;
 }
@@ -250,15 +271,70 @@ static void wake_all(struct partition *p, uint64_t hash)
 
         next = at->next;
         if (w->hash == hash) {
+            w->passed = w->has_shape ? log_position(p, p->purged - (p->purged > 0)) : w->passed;
             wake(p, w);
         }
+    }
+}
+
+/* The record that is being purged. */
+struct passing {
+    struct partition *p;
+    struct kvs_slice owner;
+};
+
+static void position_pass(const struct passing *g, uint32_t secondary_id, struct kvs_slice position)
+{
+    const struct watches *t = &g->p->watches;
+
+    for (uint32_t i = t->shape_count; i > 0; i--) { /* backwards: wake_all may remove shapes */
+        const struct watch_shape *shape = &t->shapes[i - 1].shape;
+
+        if (shape->secondary_id == secondary_id && shape->length <= position.len) {
+            wake_all(g->p, hash_of_prefix(shape, position, g->owner));
+        }
+    }
+}
+
+static int key_pass(void *passing, struct secondary *s, struct kvs_slice encoded)
+{
+    char position[POSITION_SIZE_MAX];
+
+    position_pass(passing, s->def.id,
+                  kvs_slice(position, position_of_value(s->def.type, encoded, position)));
+    return 0;
+}
+
+static int has_secondary_shape(const struct watches *t)
+{
+    uint32_t ids = 0;
+
+    for (uint32_t i = 0; i < t->shape_count; i++) {
+        ids |= t->shapes[i].shape.secondary_id;
+    }
+    return ids != 0;
+}
+
+static void prefixes_pass(struct partition *p, const struct pending *e)
+{
+    char room[KVS_KEY_SIZE_MAX];
+    struct item_parts parts;
+    struct passing g = {.p = p};
+
+    item_parts(e->item, &parts, room);
+    g.owner = parts.partition_key.len > 0 ? parts.partition_key : parts.key;
+    position_pass(&g, 0, item_name(e->item));
+    if (has_secondary_shape(&p->watches)) {
+        (void)secondaries_each(p, e->item, key_pass, &g);
+    }
+    if (has_secondary_shape(&p->watches) && e->previous != NULL) {
+        (void)secondaries_each(p, e->previous, key_pass, &g);
     }
 }
 
 void watches_pass(struct partition *p, const struct pending *e)
 {
     const struct watches *t = &p->watches;
-    struct kvs_slice key;
 
     if (e->item == NULL) {
         /* An empty record may stand for a change that this replica does not know about. */
@@ -267,12 +343,9 @@ void watches_pass(struct partition *p, const struct pending *e)
         }
         return;
     }
-    key = kvs_slice(item_name(e->item).ptr, item_key_bytes(e->item));
-    wake_all(p, hash_of(key, 0));
-    for (uint32_t i = t->length_count; i > 0; i--) { /* backwards: wake_all may remove lengths */
-        if (t->lengths[i - 1].length <= key.len) {
-            wake_all(p, hash_of(kvs_slice(key.ptr, t->lengths[i - 1].length), 1));
-        }
+    wake_all(p, hash_of_key(kvs_slice(item_name(e->item).ptr, item_key_bytes(e->item))));
+    if (t->shape_count > 0) {
+        prefixes_pass(p, e);
     }
     if (t->count == 0) {
         buckets_free(p);
@@ -284,7 +357,7 @@ void watches_wake(struct partition *p, struct kvs_slice key)
     char room[NAME_SIZE_MAX];
 
     if (p->watches.count > 0) {
-        wake_all(p, hash_of(name_from(key, room), 0));
+        wake_all(p, hash_of_key(name_from(key, room)));
     }
     if (p->watches.count == 0) {
         buckets_free(p);

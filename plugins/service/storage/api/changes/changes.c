@@ -10,7 +10,12 @@
  *
  * With after=start, a copy of all items comes first, one partition after the other. Changes of the
  * partitions copied so far are returned in between. Changes of later partitions are not needed: the
- * copy will contain them. */
+ * copy will contain them.
+ *
+ * A client that is interrupted within a page repeats the cursor before it, but keeps the items that
+ * it has got. So that it learns when they are deleted, the position of their partition must be in
+ * that cursor already. That is why the copy of a partition begins with a page that only finds this
+ * position. A live query needs none, because its pages are used whole. */
 #include "api/changes/changes.h"
 
 #define LOOK_MS 5000u /* how often to check that replicas are in touch with their leaders */
@@ -77,7 +82,7 @@ int feed_has_news(const struct feed *f)
     for (uint32_t i = 0; i < f->share_count; i++) {
         n += f->shares[i].out.len > 0 || f->shares[i].fault != FEED_OK;
     }
-    return n > 0 || f->has_copied;
+    return n > 0 || f->has_copied || f->is_placing || (f->is_reset && f->form == FORM_PAGE);
 }
 
 static int is_page_full(const struct feed *f)
@@ -121,11 +126,20 @@ static struct kvs_task *part_of_loop(struct gather *g, uint32_t loop)
     return NULL;
 }
 
+static int needs_placing(const struct feed *f)
+{
+    if (f->is_live || f->is_away || (f->is_first && f->form == FORM_PAGE)) {
+        return 0;
+    }
+    return f->copying < f->part_count && f->parts[f->copying].from_now;
+}
+
 static void visit(struct feed *f, enum feed_phase phase)
 {
     uint32_t n = 0;
 
     phase_enter(f, phase);
+    f->is_placing = phase == FEED_LOOK && needs_placing(f);
     f->is_woken = 0;
     for (uint32_t i = 0; i < f->share_count; i++) {
         struct feed_share *sh = &f->shares[i];
@@ -306,6 +320,33 @@ static int shares_make(struct feed *f, const struct table *t)
     }
     f->share_bytes = f->max_bytes / (f->share_count + (f->share_count == 0)) + 1;
     return 0;
+}
+
+void feed_from_start(struct feed *f)
+{
+    for (uint32_t i = 0; i < f->part_count; i++) {
+        f->parts[i].at = (struct version){0};
+        f->parts[i].from_now = 1;
+    }
+    f->is_first = 1;
+    f->is_reset = f->is_live;
+    f->has_copied = f->part_count == 0;
+    feed_copies(f, 0);
+}
+
+void feed_reset(struct feed *f)
+{
+    const struct table *t = map_table_by_id(loop_here(f->svc)->map, f->table_id);
+    int rc;
+
+    shares_release(f);
+    feed_from_start(f);
+    rc = t == NULL ? KVS_ENOTLEADER : shares_make(f, t);
+    if (rc != 0) {
+        feed_refuse(f, rc == KVS_ENOMEM ? FEED_NO_MEMORY : FEED_MOVED);
+    } else {
+        visit(f, FEED_LOOK);
+    }
 }
 
 void feed_begin(struct feed *f, const struct table *t)

@@ -2,17 +2,20 @@
  *
  * Shared by the files changes*.c, which return the changes of a table, a feed: either one page, or
  * a stream of pages in a single response. With after=start, a request first copies all items, one
- * partition after the other.
+ * partition after the other. A live query (D11) is such a feed, whose changes are judged by a
+ * query.
  *
- *   changes_query.c   reads the request and the cursor
+ *   changes_query.c   reads the request
+ *   changes_cursor.c  reads and writes cursors
  *   changes.c         collects changes, and waits for them
  *   changes_read.c    reads them on the loop of their partition
  *   changes_away.c    reads them on another server if this one has no replica
+ *   live.c            turns a change into one of a live query's result
  *   changes_answer.c  writes pages, streams and errors */
 #ifndef STORAGE_CHANGES_H
 #define STORAGE_CHANGES_H
 
-#include "api/api.h"
+#include "api/scope.h"
 
 #define FEED_PARTITIONS_MAX 256u /* maximum number of partitions in one request */
 
@@ -20,13 +23,15 @@
  * reported. */
 enum feed_fault {
     FEED_OK = 0,
-    FEED_SILENT,    /* a replica has lost contact with its leader, so changes may be missing */
-    FEED_MOVED,     /* this server no longer has the replica */
-    FEED_BUSY,      /* too many requests are waiting on another server */
-    FEED_NO_MEMORY, /* out of memory */
-    FEED_TOO_OLD,   /* the changes after this position were deleted, or are damaged */
-    FEED_LOST,      /* changes that the client has received were lost */
-    FEED_DROPPED,   /* the table was dropped */
+    FEED_SILENT,     /* a replica has lost contact with its leader, so changes may be missing */
+    FEED_MOVED,      /* this server no longer has the replica */
+    FEED_BUSY,       /* too many requests are waiting on another server */
+    FEED_NO_MEMORY,  /* out of memory */
+    FEED_TOO_OLD,    /* the changes after this position were deleted, or are damaged */
+    FEED_LOST,       /* changes that the client has received were lost */
+    FEED_DROPPED,    /* the table was dropped */
+    FEED_BUILDING,   /* the index of a live query is not ready */
+    FEED_TOO_COSTLY, /* its filter takes too long */
 };
 
 enum feed_form {
@@ -120,9 +125,14 @@ struct feed {
     uint32_t table_id, values, is_away; /* is_away: the request comes from another server */
     uint32_t is_lean;         /* a page whose lines may have their values in front; see lean.h */
     uint32_t lacks_room_away; /* another server has reported FEED_NO_MEMORY */
-    uint64_t max_bytes, share_bytes, query, until_ns;
-    uint64_t clock_ms; /* T13: the time of the archive; 0 for other clients */
-    struct kvs_slice prefix;
+    uint64_t max_bytes, share_bytes, until_ns;
+    uint64_t query;          /* a hash of the parameters that a cursor is bound to */
+    uint64_t seed;           /* the part of it for a partition key or a live query; otherwise 0 */
+    uint64_t clock_ms;       /* T13: the time of the archive; 0 for other clients */
+    struct kvs_slice prefix; /* of the keys, unless it is live */
+    struct scope scope;
+    uint32_t is_live;
+    struct forms forms;      /* if it is live */
     struct feed_part *parts; /* [part_count], sorted by number */
     uint32_t part_count;
     uint32_t copying; /* index of the partition being copied; part_count: none */
@@ -139,6 +149,8 @@ struct feed {
     uint32_t is_woken, has_place;
     uint32_t is_first;      /* it begins here, so it can have missed no changes yet */
     uint32_t is_at_leaders; /* its shares were made while feed_is_beginning */
+    uint32_t is_reset;      /* the next page of a live query is a first one */
+    uint32_t is_placing;    /* C5: this visit only finds the position of the partition `copying` */
     uint32_t has_copied;    /* the copy has been completed since the last page */
     uint32_t is_stopping;   /* the server stops, so the request cannot wait */
     struct kvs_wait wait;   /* in FEED_REST, and while a stream waits for memory */
@@ -162,7 +174,7 @@ static inline int feed_is_copying(const struct feed_part *d)
 {
     const struct feed *f = d->share->feed;
 
-    return f->copying < f->part_count && d == &f->parts[f->copying];
+    return f->copying < f->part_count && d == &f->parts[f->copying] && !f->is_placing;
 }
 
 /* C13: whether a partition has no position yet, or is not copied yet. Then the leaders are read. */
@@ -195,6 +207,10 @@ extern const struct kvs_mem_tag feed_memory;
 void feed_begin(struct feed *f, const struct table *t);
 /* Starts to collect changes for the next page of a stream. */
 void feed_look(struct feed *f);
+/* Makes it begin with a copy of the items. */
+void feed_from_start(struct feed *f);
+/* D13: starts a live query again, with its first result. */
+void feed_reset(struct feed *f);
 /* Whether there are changes or a fault to return. */
 int feed_has_news(const struct feed *f);
 /* The fault to report, enum feed_fault. */
@@ -211,6 +227,24 @@ void feed_weigh(struct feed_share *sh);
 
 /* Reads the partitions of a share, then calls gather_answered; the task is feed_share.visit. */
 void feed_read(struct kvs_task *task);
+
+/* live.c */
+
+/* Judges the changes of one partition during one round of its loop. */
+struct live_judge {
+    struct feed_share *share;
+    struct partition *p;
+    struct change_reader *reader;
+    struct kvs_arena arena;
+    struct parsed_forms *forms; /* once they are needed */
+    uint64_t cost;
+};
+
+void live_begin(struct live_judge *j, struct feed_share *sh, struct partition *p,
+                struct change_reader *reader);
+/* Appends at most one line to the share. Returns an enum feed_fault. */
+uint32_t live_take(struct live_judge *j, const struct log_change *c);
+void live_end(struct live_judge *j);
 
 /* changes_away.c */
 
@@ -234,14 +268,22 @@ void feed_gone(struct feed *f, uint32_t reason, const char *why);
 void feed_refuse(struct feed *f, uint32_t fault);
 /* Completes a request whose response is an error (problem+json). */
 void feed_finish(struct feed *f);
+void shares_release(struct feed *f);
 /* Releases everything except the request. */
 void feed_release(struct feed *f);
 
-/* changes_query.c */
+/* changes_cursor.c */
 
 /* Encodes the current positions in the arena. Returns NULL if out of memory. */
 const char *feed_cursor(const struct feed *f, struct kvs_arena *arena);
 /* Makes the request copy the partitions, starting with number `from`. */
 void feed_copies(struct feed *f, uint32_t from);
+/* Reads a cursor. Returns KVS_EINVAL with the reason in *ret_why; KVS_ENOTFOUND if the cursor
+ * belongs to another table, in this cluster or in another one, or to another index; KVS_ESTATE if
+ * the table was split while it was copied; KVS_ENOTLEADER if this server does not know of a split
+ * yet. */
+int feed_cursor_take(struct feed *f, struct kvs_slice text, const char **ret_why);
+/* The hash of a request for the partitions from `first` up to, but without `end`, among `of`. */
+uint64_t feed_query(const struct feed *f, uint64_t first, uint64_t end, uint64_t of);
 
 #endif

@@ -6,6 +6,9 @@
  *   lines    {..}  {..}  {"next":"CURSOR"}          one object per line, repeated
  *   events   data: {..}  ..  id: CURSOR             browsers send the id when they reconnect
  *
+ * In a live query, each line or event is a whole page instead, so its result and its cursor advance
+ * together.
+ *
  * Some libraries drop an id that comes without data. So the id is part of the last event of a page,
  * and a page without changes has an event of the type `cursor`, with the data {"next":"CURSOR"}.
  *
@@ -26,17 +29,22 @@
 
 /* ---- the end --------------------------------------------------------------------------------- */
 
+void shares_release(struct feed *f)
+{
+    for (uint32_t i = 0; i < f->share_count; i++) {
+        kvs_buf_fini(&f->shares[i].out);
+        feed_weigh(&f->shares[i]);
+        feed_leave(&f->shares[i]);
+    }
+}
+
 void feed_release(struct feed *f)
 {
     if (f->has_place) {
         wait_leave(f->svc, f->req);
         f->has_place = 0;
     }
-    for (uint32_t i = 0; i < f->share_count; i++) {
-        kvs_buf_fini(&f->shares[i].out);
-        feed_weigh(&f->shares[i]);
-        feed_leave(&f->shares[i]);
-    }
+    shares_release(f);
 }
 
 static void put_line(const struct feed *f, struct kvs_buf *b, struct kvs_slice line)
@@ -78,11 +86,34 @@ static int is_damaged(const struct feed *f)
     return n > 0;
 }
 
+static int has_lost_index(const struct feed *f)
+{
+    const struct table *t = map_table_by_id(loop_here(f->svc)->map, f->table_id);
+
+    for (uint32_t i = 0; t != NULL && i < t->secondary_count; i++) {
+        if (t->secondaries[i].id == f->scope.secondary_id) {
+            return 0;
+        }
+    }
+    return t != NULL && f->scope.secondary_id != 0;
+}
+
 void feed_refuse(struct feed *f, uint32_t fault)
 {
     struct kvs_request *req = f->req;
 
+    if (has_lost_index(f)) {
+        kvs_refuse(req, 404, "index_not_found", "the index was dropped");
+        feed_finish(f);
+        return;
+    }
     switch (fault) {
+    case FEED_BUILDING:
+        problem_building(req);
+        break;
+    case FEED_TOO_COSTLY:
+        kvs_refuse(req, 413, "too_large", TOO_COSTLY);
+        break;
     case FEED_DROPPED:
         kvs_refuse(req, 404, "table_not_found", "the table was deleted");
         break;
@@ -155,12 +186,13 @@ static void put_page(const struct feed *f, struct kvs_buf *b, const char *next)
         size += f->shares[i].out.len;
     }
     (void)kvs_buf_reserve(b, size);
-    kvs_buf_append_str(b, "{\"changes\":[");
+    kvs_buf_append_str(b, f->is_reset ? "{\"reset\":true,\"changes\":[" : "{\"changes\":[");
     for (uint32_t i = 0; i < f->share_count; i++) {
         put_part(b, kvs_buf_slice(&f->shares[i].out), PART_JSON);
     }
-    put_part(b, kvs_slice_str(f->has_copied ? COPIED : ""), PART_JSON);
-    kvs_buf_printf(b, "],\"next\":\"%s\"}\n", next);
+    put_part(b, kvs_slice_str(f->has_copied && !f->is_live ? COPIED : ""), PART_JSON);
+    kvs_buf_printf(b, "]%s,\"next\":\"%s\"}\n",
+                   f->is_live && f->copying == f->part_count ? ",\"ready\":true" : "", next);
     for (uint32_t i = 0; f->is_lean && i < f->share_count; i++) {
         put_part(b, kvs_buf_slice(&f->shares[i].out), PART_VALUES);
     }
@@ -211,8 +243,12 @@ static void put_answer(struct feed *f, struct kvs_buf *b)
     next = feed_cursor(f, &arena);
     if (next == NULL) {
         b->failed = 1;
-    } else if (f->form == FORM_PAGE) {
+    } else if (f->form == FORM_PAGE || (f->is_live && f->form == FORM_LINES)) {
         put_page(f, b, next);
+    } else if (f->is_live) {
+        kvs_buf_append_str(b, "data: ");
+        put_page(f, b, next);
+        kvs_buf_printf(b, "id: %s\n\n", next);
     } else if (f->form == FORM_LINES) {
         put_stream(f, b);
         kvs_buf_printf(b, "{\"next\":\"%s\"}\n", next);
@@ -304,7 +340,7 @@ static void give_piece(struct feed *f)
         kvs_buf_fini(&f->shares[i].out);
         feed_weigh(&f->shares[i]);
     }
-    f->has_copied = 0;
+    f->has_copied = f->is_reset = 0;
     if (!f->has_begun) {
         f->has_begun = 1;
         req->state = f;
@@ -391,7 +427,7 @@ static int ask_others(struct feed *f, uint32_t fault)
         (req->flags & KVS_REQUEST_DIRECT) == 0) {
         feed_release(f);
         req->routing.restarts = 1; /* ask the leaders next, since they may have kept more changes */
-        items_changes(s, req);
+        (f->is_live ? items_live : items_changes)(s, req);
         return 1;
     }
     return 0;
@@ -409,6 +445,9 @@ void feed_answer(struct feed *f)
         feed_finish(f);
     } else if (ask_others(f, fault)) {
         return;
+    } else if (f->is_live && !f->is_away && (fault == FEED_TOO_OLD || fault == FEED_LOST) &&
+               !f->is_reset) {
+        feed_reset(f);
     } else if (fault != FEED_OK && !f->is_away) {
         feed_refuse(f, fault);
     } else if (f->form != FORM_PAGE) {

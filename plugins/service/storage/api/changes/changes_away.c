@@ -5,7 +5,7 @@
  *
  *   request                                     answer
  *   u8   version, 1                             u8   version, 1
- *   u8   flags: VALUES, COPIES (2) and LEAN     u8   enum feed_fault
+ *   u8   flags: VALUES, COPIES (2) and others   u8   enum feed_fault
  *   u16  0                                      u16  0
  *   u32  table                                  per partition: u32 epoch, u64 offset
  *   u64  bytes                                  with flag 2: progress, as in the request
@@ -15,6 +15,7 @@
  *   per partition: u32 number, u32 (1: only later changes), u32 epoch, u64 offset
  *   with flag 2, if the items of the last partition are being copied: u32 (1: complete), u32 length
  *   of the last name copied, and the name
+ *   with SCOPED: the scope (scope.c), u8 (1: live), and 2 x u32 length, bytes: where, select
  *
  * If a page is sent while a call is in progress, the result of that call is ignored. Nothing is
  * lost, since the next page asks for the same changes again. Canceling a call may cost a
@@ -25,6 +26,7 @@
 #define VALUES       1u
 #define COPIES       2u
 #define LEAN         4u  /* the lines may have the lean form; servers of 0.10.0 ignore this flag */
+#define SCOPED       8u  /* it is live, or for one partition key */
 #define VERSION_SIZE 12u /* epoch and offset */
 #define ANSWER_MS    10000u /* how long a response may take, in addition to the time to wait */
 
@@ -53,7 +55,7 @@ static void take_copied(struct kvs_reader *in, struct copied *c)
     uint32_t is_all = kvs_read_u32(in);
     struct kvs_slice name = kvs_read_bytes(in, kvs_read_u32(in));
 
-    if (in->failed || name.len > NAME_SIZE_MAX) {
+    if (in->failed || name.len > sizeof c->name) {
         kvs_read_fail(in);
         return;
     }
@@ -82,7 +84,7 @@ static int take_answer(const struct feed_call *c, struct kvs_slice b)
     uint8_t fault = kvs_read_u8(&in);
 
     (void)kvs_read_u16(&in);
-    if (in.failed || version != VERSION || fault > FEED_DROPPED) {
+    if (in.failed || version != VERSION || fault > FEED_TOO_COSTLY) {
         return KVS_EPEER;
     }
     sh->fault = fault;
@@ -150,9 +152,11 @@ static void encode(const struct feed_call *c, uint64_t wait_ms, struct kvs_buf *
 {
     const struct feed_share *sh = c->share;
     const struct feed *f = sh->feed;
+    int is_scoped = f->is_live || f->scope.owner.ptr != NULL;
 
     kvs_buf_u8(b, VERSION);
-    kvs_buf_u8(b, (f->values ? VALUES : 0) | (c->copies ? COPIES : 0) | (f->is_lean ? LEAN : 0));
+    kvs_buf_u8(b, (f->values ? VALUES : 0) | (c->copies ? COPIES : 0) | (f->is_lean ? LEAN : 0) |
+                      (is_scoped ? SCOPED : 0));
     kvs_buf_u16(b, 0);
     kvs_buf_u32(b, f->table_id);
     kvs_buf_u64(b, f->share_bytes);
@@ -167,6 +171,12 @@ static void encode(const struct feed_call *c, uint64_t wait_ms, struct kvs_buf *
     }
     if (c->copies) {
         put_copied(b, f->copied);
+    }
+    if (is_scoped) {
+        scope_put(b, &f->scope);
+        kvs_buf_u8(b, (uint8_t)f->is_live);
+        slice_put(b, f->forms.where);
+        slice_put(b, f->forms.select);
     }
 }
 
@@ -265,6 +275,24 @@ static uint32_t take_positions(struct feed *f, struct kvs_reader *in)
     return highest;
 }
 
+static void take_scope(struct feed *f, struct kvs_reader *in, uint32_t flags)
+{
+    const struct kvs_slice none = {0};
+    const char *detail;
+
+    if ((flags & SCOPED) == 0) {
+        scope_of_keys(&f->scope, &f->req->arena, f->prefix, none, none);
+        return;
+    }
+    scope_take(in, &f->req->arena, &f->scope);
+    f->is_live = kvs_read_u8(in) == 1;
+    f->forms.where = slice_take(in);
+    f->forms.select = slice_take(in);
+    if (!in->failed && forms_check(&f->req->arena, &f->forms, &detail) != 0) {
+        kvs_read_fail(in);
+    }
+}
+
 /* Decodes a request. Returns KVS_ENOTFOUND if this server does not know the table. */
 static int take_request(struct feed *f, const struct table **ret_t)
 {
@@ -297,6 +325,7 @@ static int take_request(struct feed *f, const struct table **ret_t)
         feed_copies(f, f->part_count - 1);
         take_copied(&in, f->copied);
     }
+    take_scope(f, &in, flags);
     if (!kvs_read_done(&in)) {
         return KVS_EINVAL;
     }

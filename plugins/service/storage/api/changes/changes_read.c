@@ -48,9 +48,28 @@ struct taker {
     const struct feed_part *of;
     struct partition *p;
     struct change_reader reader;
+    struct live_judge judge;
     uint32_t count;     /* number of changes */
     uint64_t oldest_ms; /* when the first of them was written; 0 for copied items */
 };
+
+static void fail(struct feed_share *sh, uint32_t fault)
+{
+    sh->fault = fault > sh->fault ? fault : sh->fault;
+}
+
+/* Whether its key and partition key may belong to the feed. */
+static int is_named(const struct feed *f, const struct log_change *c)
+{
+    char room[NAME_SIZE_MAX];
+
+    if (f->scope.owner.ptr != NULL &&
+        !kvs_slice_eq(f->scope.owner, c->partition_key.len > 0 ? c->partition_key : c->key)) {
+        return 0;
+    }
+    return f->scope.secondary_id != 0 ||
+           scope_find(&f->scope, name_make(c->key, c->partition_key, room)) != NULL;
+}
 
 static void take(void *arg, const struct log_change *c)
 {
@@ -58,16 +77,24 @@ static void take(void *arg, const struct log_change *c)
     struct feed_share *sh = k->share;
     const struct feed *f = sh->feed;
     enum value_form form = f->is_lean ? VALUE_LEAN : VALUE_IN_JSON;
+    size_t size = sh->out.len;
 
-    /* No change comes before the first item of a copy. */
+    /* No put comes before the first item of a copy. */
     KVS_DASSERT(f->svc->host, "C5",
-                c->kind == CHANGE_COPY || k->reader.copied == NULL || k->reader.copied->len > 0);
-    if (c->key.len < f->prefix.len ||
-        (f->prefix.len > 0 && memcmp(c->key.ptr, f->prefix.ptr, f->prefix.len) != 0)) {
+                c->kind != CHANGE_PUT || k->reader.copied == NULL || k->reader.copied->len > 0 ||
+                    k->reader.copied->is_all);
+    if (!is_named(f, c)) {
         return;
     }
-    render_change(&sh->out, k->p, k->of->partition, c, f->values ? form : VALUE_OMITTED);
-    kvs_buf_append_str(&sh->out, "\n");
+    if (f->is_live) {
+        fail(sh, live_take(&k->judge, c));
+    } else {
+        render_change(&sh->out, k->p, k->of->partition, c, f->values ? form : VALUE_OMITTED);
+        kvs_buf_append_str(&sh->out, "\n");
+    }
+    if (sh->out.len == size) {
+        return;
+    }
     k->oldest_ms = k->count++ == 0 ? c->written_at_ms : k->oldest_ms;
     if (sh->out.len >= room_of(sh)) {
         k->reader.room = 0; /* the page is full, so read no further batch */
@@ -79,11 +106,6 @@ static int is_silent(const struct storage *s, const struct part *part)
     return partition_role(part->partition) == PARTITION_LEADER
                ? !part_in_touch(part)
                : kvs_mono_ns(s->host) - part->heard_ns > SILENT_NS;
-}
-
-static void fail(struct feed_share *sh, uint32_t fault)
-{
-    sh->fault = fault > sh->fault ? fault : sh->fault;
 }
 
 /* A server whose journal has failed is about to be fenced, so its clients can go on elsewhere. */
@@ -123,12 +145,15 @@ static struct part *part_of(struct feed_share *sh, const struct feed_part *d)
     const struct loop *l = &sh->feed->svc->loops[sh->loop];
     const struct table *t = l->map == NULL ? NULL : map_table_by_id(l->map, sh->feed->table_id);
     struct part *part = part_find(l, sh->feed->table_id, d->partition);
+    uint32_t secondary_id = sh->feed->scope.secondary_id;
 
     if (t == NULL || t->naming != sh->feed->naming) {
         fail(sh, part_missing(sh->feed->svc, sh->feed->first_id) == KVS_ENOTFOUND ? FEED_DROPPED
                                                                                   : FEED_MOVED);
     } else if (part == NULL || part->closed || part->waits || !part_may_read(part, READ_ANY)) {
         fail(sh, FEED_MOVED);
+    } else if (secondary_id != 0 && partition_secondary_state(part->partition, secondary_id) == 0) {
+        fail(sh, FEED_MOVED); /* the index was dropped, or this server does not know it yet */
     } else {
         return part;
     }
@@ -138,22 +163,26 @@ static struct part *part_of(struct feed_share *sh, const struct feed_part *d)
 /* Removes a watch and moves the position past the changes that the watch ignored. */
 static void end_watch(struct feed_part *d)
 {
-    if (partition_watches(&d->watch)) {
-        struct version passed = partition_passed(d->watch.partition);
+    struct version passed =
+        partition_watches(&d->watch) ? partition_passed(d->watch.partition) : d->watch.passed;
 
-        d->at = passed.offset > d->at.offset ? passed : d->at;
-    }
+    d->at = passed.offset > d->at.offset ? passed : d->at;
+    d->watch.passed = (struct version){0};
     partition_unwatch(&d->watch);
 }
 
-static struct taker taker_of(struct feed_share *sh, const struct feed_part *d, struct partition *p)
+static void taker_begin(struct taker *k, struct feed_share *sh, const struct feed_part *d,
+                        struct partition *p)
 {
-    return (struct taker){
-        .share = sh,
-        .of = d,
-        .p = p,
-        .reader = {
-            .at = d->at, .room = sh->room, .is_within_unit = sh->is_within_unit, .take = take}};
+    *k = (struct taker){.share = sh,
+                        .of = d,
+                        .p = p,
+                        .reader = {.at = d->at,
+                                   .room = sh->room,
+                                   .is_within_unit = sh->is_within_unit,
+                                   .take = take,
+                                   .arg = k}};
+    live_begin(&k->judge, sh, p, &k->reader);
 }
 
 void feed_weigh(struct feed_share *sh)
@@ -167,8 +196,9 @@ void feed_weigh(struct feed_share *sh)
     }
 }
 
-static void count_taken(struct feed_share *sh, const struct taker *k)
+static void taker_end(struct feed_share *sh, struct taker *k)
 {
+    live_end(&k->judge);
     feed_weigh(sh);
     sh->looked += sh->room - k->reader.room;
     sh->room = k->reader.room;
@@ -182,12 +212,13 @@ static void count_taken(struct feed_share *sh, const struct taker *k)
 static int take_changes(struct feed_share *sh, struct feed_part *d, struct partition *p,
                         struct kvs_slice *batches)
 {
-    struct taker k = taker_of(sh, d, p);
+    struct taker k;
     int rc;
 
     sh->unit_at = sh->is_within_unit ? sh->unit_at : sh->out.len;
-    k.reader.arg = &k;
-    k.reader.copied = feed_is_copying(d) ? sh->feed->copied : NULL;
+    taker_begin(&k, sh, d, p);
+    /* D13: items can move within the index that a live query copies. */
+    k.reader.copied = feed_is_copying(d) && !sh->feed->is_live ? sh->feed->copied : NULL;
     rc = batches == NULL ? partition_changes(p, &k.reader)
                          : partition_changes_of(p, batches, sh->read_end, &k.reader);
     KVS_DASSERT(sh->feed->svc->host, "C1",
@@ -196,7 +227,7 @@ static int take_changes(struct feed_share *sh, struct feed_part *d, struct parti
     KVS_DASSERT(sh->feed->svc->host, "C2", k.reader.at.offset >= d->at.offset);
     KVS_DASSERT(sh->feed->svc->host, "C6",
                 batches != NULL || partition_follows(p, k.reader.at) == 0);
-    count_taken(sh, &k);
+    taker_end(sh, &k);
     d->at = k.reader.at;
     sh->is_within_unit = k.reader.is_within_unit;
     if (rc != 0 && rc != KVS_ENOTFOUND) {
@@ -260,11 +291,28 @@ static int take_older(struct feed_share *sh, struct feed_part *d, const struct p
  * already contain them, and an older version must not follow a newer one. */
 static void take_items(struct feed_share *sh, struct feed_part *d, struct partition *p)
 {
-    struct taker k = taker_of(sh, d, p);
+    const struct feed *f = sh->feed;
+    const struct scope *scope = &f->scope;
+    /* A plain feed copies expired items too, since a later touch may have extended them. */
+    uint64_t now_ms = f->is_live ? kvs_now_ms(f->svc->host) : 0;
+    struct taker k;
+    int is_all = 1;
 
-    k.reader.arg = &k;
-    partition_copy_on(p, sh->feed->prefix, sh->feed->copied, &k.reader);
-    count_taken(sh, &k);
+    if (scope->secondary_id != 0 && partition_secondary_state(p, scope->secondary_id) != 2) {
+        fail(sh, FEED_BUILDING);
+        return;
+    }
+    taker_begin(&k, sh, d, p);
+    for (uint32_t i = 0; i < scope->span_count && is_all; i++) {
+        struct cursor_range range = {.secondary_id = scope->secondary_id,
+                                     .low = scope->spans[i].low,
+                                     .high = scope->spans[i].high,
+                                     .owner = scope->owner};
+
+        is_all = partition_copy_on(p, range, now_ms, f->copied, &k.reader);
+    }
+    f->copied->is_all = (uint32_t)is_all;
+    taker_end(sh, &k);
     d->steps++;
 }
 
@@ -370,6 +418,8 @@ static void on_woken(struct partition_watch *w)
 
 static void share_rest(struct feed_share *sh)
 {
+    const struct scope *scope = &sh->feed->scope;
+
     KVS_DASSERT(sh->feed->svc->host, "C10", sh->state == SHARE_READING && sh->done == sh->count);
     share_enter(sh, SHARE_WATCHING);
     for (uint32_t i = 0; i < sh->count; i++) {
@@ -379,7 +429,8 @@ static void share_rest(struct feed_share *sh)
 
         d->watch.woken = on_woken;
         if (part != NULL) {
-            rc = partition_watch_prefix(part->partition, sh->feed->prefix, &d->watch);
+            rc = partition_watch_prefix(part->partition, scope->secondary_id, scope_prefix(scope),
+                                        scope->owner, &d->watch);
         }
         if (rc != 0) {
             fail(sh, rc == KVS_ENOMEM ? FEED_NO_MEMORY : FEED_MOVED);

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Turns the changes of items into those of a live query's result; see changes.h.
+ *
+ * D12: the server remembers no result, and the log has no old values. So each change that may
+ * concern the query becomes one of these lines, and the client ignores an id that it does not hold:
+ *
+ *   {"id":ID,"sort":HEX,"item":{..}}    the item is in the result now
+ *   {"id":ID}                           it is not */
+#include <sodium.h>
+
+#include "api/changes/changes.h"
+
+/* A batch is judged at once, so this bounds the time for which a filter can hold up the loop. */
+#define COST_MAX (64u << 20)
+
+/* The place of an item in the order of the query: the first of its positions in the scope. */
+struct place {
+    const struct scope *scope;
+    size_t len; /* 0: it has none */
+    char bytes[KVS_INDEX_MAP_KEY_MAX];
+};
+
+static void place_offer(void *place, struct kvs_slice position)
+{
+    struct place *at = place;
+    const struct span *span = scope_find(at->scope, position);
+
+    if (span == NULL) {
+        return;
+    }
+    position = kvs_slice(position.ptr + span->head_size, position.len - span->head_size);
+    if (at->len == 0 || kvs_slice_cmp(position, kvs_slice(at->bytes, at->len)) < 0) {
+        memcpy(at->bytes, position.ptr, position.len);
+        at->len = position.len;
+    }
+}
+
+static void put_id(struct live_judge *j, const struct log_change *c)
+{
+    const struct feed *f = j->share->feed;
+    char room[NAME_SIZE_MAX];
+
+    kvs_buf_append_str(&j->share->out, "{\"id\":\"");
+    item_id_put(&j->share->out, f->svc, f->first_id, name_make(c->key, c->partition_key, room));
+}
+
+static void put_item(struct live_judge *j, const struct item_view *item, const struct place *at,
+                     struct kvs_slice selected)
+{
+    struct kvs_buf *out = &j->share->out;
+    char *hex;
+
+    kvs_buf_append_str(out, "\",\"sort\":\"");
+    hex = kvs_buf_reserve(out, 2 * at->len + 1);
+    if (hex != NULL) {
+        out->len +=
+            strlen(sodium_bin2hex(hex, 2 * at->len + 1, (const uint8_t *)at->bytes, at->len));
+    }
+    kvs_buf_append_str(out, "\",\"item\":");
+    if (selected.ptr != NULL) {
+        render_selected(out, j->p, item, selected);
+    } else {
+        render_item(out, j->p, item, (int)j->share->feed->values);
+    }
+    kvs_buf_append_str(out, "}\n");
+}
+
+static enum forms_outcome forms_try(struct live_judge *j, struct kvs_arena *arena,
+                                    const struct item_view *item, struct forms_result *ret)
+{
+    const struct forms *texts = &j->share->feed->forms;
+    enum forms_outcome outcome;
+
+    if (!forms_are_given(texts)) {
+        return FORMS_DONE;
+    }
+    if (j->forms == NULL && forms_parse(&j->arena, texts, &j->forms, ret) != FORMS_DONE) {
+        return FORMS_NO_MEMORY; /* they have been valid before */
+    }
+    outcome = j->cost > COST_MAX ? FORMS_TOO_COSTLY : item_apply(arena, j->forms, item, 0, ret);
+    j->cost += ret->cost;
+    j->reader->room -= (int64_t)(ret->cost > item->value.len ? ret->cost - item->value.len : 0);
+    return outcome;
+}
+
+/* Writes the line of an item that is in the result. */
+static enum forms_outcome value_judge(struct live_judge *j, const struct log_change *c)
+{
+    const struct feed *f = j->share->feed;
+    struct item_view item = {.key = c->key,
+                             .partition_key = c->partition_key.len > 0 ? c->partition_key : c->key,
+                             .value = c->value,
+                             .content_type = c->content_type,
+                             .version = c->version,
+                             .expires_at_ms = c->expires_at_ms};
+    struct forms_result result = {0};
+    enum forms_outcome outcome;
+    char room[FORMS_ROOM_SIZE];
+    struct kvs_arena arena;
+    struct place at; /* too large to be zeroed for each item */
+
+    at.scope = &f->scope;
+    at.len = 0;
+    partition_change_positions(j->p, c, f->scope.secondary_id, place_offer, &at);
+    if (at.len == 0) {
+        return FORMS_UNMATCHED;
+    }
+    kvs_arena_init(&arena, f->svc->host, room, sizeof room);
+    outcome = forms_try(j, &arena, &item, &result);
+    if (outcome == FORMS_DONE) {
+        item.indexes = partition_change_keys(j->p, c, &arena);
+        put_id(j, c);
+        put_item(j, &item, &at, result.selected);
+    }
+    kvs_arena_fini(&arena);
+    return outcome;
+}
+
+uint32_t live_take(struct live_judge *j, const struct log_change *c)
+{
+    enum forms_outcome outcome = FORMS_UNMATCHED;
+
+    if (c->kind == CHANGE_TOUCH) {
+        partition_take_touched(j->p, c, j->reader);
+        return FEED_OK;
+    }
+    if (c->kind == CHANGE_PUT || c->kind == CHANGE_COPY) {
+        outcome = value_judge(j, c);
+    }
+    if (outcome == FORMS_UNMATCHED && c->kind != CHANGE_COPY) {
+        put_id(j, c);
+        kvs_buf_append_str(&j->share->out, "\"}\n");
+    }
+    return outcome == FORMS_TOO_COSTLY  ? FEED_TOO_COSTLY
+           : outcome == FORMS_NO_MEMORY ? FEED_NO_MEMORY
+                                        : FEED_OK;
+}
+
+void live_begin(struct live_judge *j, struct feed_share *sh, struct partition *p,
+                struct change_reader *reader)
+{
+    *j = (struct live_judge){.share = sh, .p = p, .reader = reader};
+    kvs_arena_init(&j->arena, sh->feed->svc->host, NULL, 0);
+}
+
+void live_end(struct live_judge *j)
+{
+    kvs_arena_fini(&j->arena);
+}
