@@ -19,7 +19,7 @@ Source0:       kvs-%{version}.tar.gz
 BuildRequires: cmake >= 3.25, gcc, ninja-build, pkgconfig, protobuf-c-compiler, python3, systemd-rpm-macros
 BuildRequires: gnutls-devel, jansson-devel, jemalloc-devel, libcurl-devel, libgit2-devel
 BuildRequires: libmicrohttpd-devel, libnghttp2-devel, libsodium-devel, libtool-ltdl-devel, libuv-devel
-BuildRequires: libjose-devel, lz4-devel, openldap-devel, protobuf-c-devel, raft-devel, xxhash-devel, zlib-devel
+BuildRequires: libjose-devel, lz4-devel, openldap-devel, pcre2-devel, protobuf-c-devel, raft-devel, xxhash-devel, zlib-devel
 BuildRequires: libstemmer-devel, libyaml-devel, utf8proc-devel
 
 %description

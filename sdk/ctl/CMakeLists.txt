@@ -17,7 +17,7 @@ target_compile_definitions(kvsctl-objects PUBLIC _DEFAULT_SOURCE) # explicit_bze
 target_include_directories(kvsctl-objects PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
   PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(kvsctl-objects PUBLIC kvs::client kvs::hashing kvs::sdk PkgConfig::JANSSON kvs-yaml
-  PkgConfig::CURL PkgConfig::GNUTLS PkgConfig::LZ4 PkgConfig::XXHASH PkgConfig::ZLIB kvs-load kvs-download kvs-archive kvs-encryption kvs-definition kvs-encodings kvs-json Threads::Threads PRIVATE kvs-flags)
+  PkgConfig::CURL PkgConfig::GNUTLS PkgConfig::LZ4 PkgConfig::XXHASH PkgConfig::ZLIB kvs-load kvs-download kvs-archive kvs-encryption kvs-definition kvs-encodings kvs-forms Threads::Threads PRIVATE kvs-flags)
 add_executable(kvsctl main.c)
 target_link_libraries(kvsctl PRIVATE kvsctl-objects kvs-flags)
 target_compile_definitions(kvsctl PRIVATE KVS_VERSION="${PROJECT_VERSION}")

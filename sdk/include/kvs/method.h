@@ -566,7 +566,7 @@ enum kvs_reason {
  *   409  conflict, exists, already_exists, not_a_number, not_enough_nodes, limit_reached,
  *        node_active, node_alive, node_not_active, last_replica, quorum_at_risk, foreign_cluster,
  *        offset_passed, stale_epoch, fenced, upgrade_unfinished, server_too_old, layout_changed,
- *        metadata_lost, patch_failed, index_refused
+ *        metadata_lost, patch_failed, index_refused, wrong_type
  *   410  changes_gone, response_not_kept, table_replaced
  *   412  precondition_failed           413  too_large
  *   414  target_too_long               415  unsupported_media

@@ -20,6 +20,9 @@ static int numbers_compare(struct job *j, struct kvs_slice a, struct kvs_slice b
 
         return is_negative ? -difference : difference;
     }
+    if (j->dialect == STRICT) {
+        return decimals_compare(a, b);
+    }
     x = number_value(j, a);
     y = number_value(j, b);
     return (x > y) - (x < y);
@@ -98,5 +101,16 @@ int values_equal(struct job *j, struct kvs_slice a, struct kvs_slice b)
             return scalars_compare(j, a, b) == EQUAL;
         }
         return job_work(j, a.len) && kvs_slice_eq(a, b);
+    }
+}
+
+void scalar_normalize(struct job *j, struct list *out, struct kvs_slice value)
+{
+    if (type_of(value) == TYPE_NUMBER) {
+        decimal_normalize(j, out, value);
+    } else if (type_of(value) == TYPE_STRING && has_surrogate(value)) {
+        string_encode(j, out, string_decode(j, value));
+    } else {
+        list_append(j, out, value);
     }
 }

@@ -19,11 +19,17 @@ void merge_apply(struct job *j, struct list *out, struct kvs_slice target, struc
 #define MISFIT   "MISFIT "   /* an operation does not apply to the value */
 #define OVERSIZE "OVERSIZE " /* a result exceeds size_max */
 
-/* Reads the operations of a JSON Patch, which is a compact value, into a list. */
-int patch_parse(struct job *j, struct kvs_slice patch, struct list *ret_operations);
+struct patch {
+    struct list operations;
+    int has_operators;    /* other ones than `increment` */
+    int transfers;        /* it moves or copies */
+    size_t path_size_max; /* in bytes */
+};
+
+/* Reads the operations of a JSON Patch, which is a compact value. *ret must be zero. */
+int patch_parse(struct job *j, struct kvs_slice patch, uint64_t now_ms, struct patch *ret);
 /* *value is replaced only if all operations apply. It may then be deeper than DEPTH_MAX. */
-int patch_apply(struct job *j, const struct list *operations, size_t size_max,
-                struct kvs_slice *value);
+int patch_apply(struct job *j, const struct patch *patch, size_t size_max, struct kvs_slice *value);
 
 /* ---- selection.c ----------------------------------------------------------------------------- */
 

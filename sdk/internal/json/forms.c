@@ -6,6 +6,7 @@
 #include "arena_job.h"
 #include "edits.h"
 #include "path.h"
+#include "pattern.h"
 
 /* A value may take WORK_MAX, and so much for each byte: while it is read, and afterwards. */
 #define WORK_MAX          (64u << 20)
@@ -18,7 +19,8 @@ struct parsed_forms {
     struct filter filter;
     struct kvs_slice patch; /* compact; ABSENT if there is none */
     enum patch_format patch_format;
-    struct list operations;
+    struct patch operations;
+    int may_deepen; /* beyond the limit */
     struct selection *selection;
 };
 
@@ -74,7 +76,13 @@ static int all_parse(struct arena_job *a, const struct forms *forms, struct pars
         return 0;
     }
     p->patch = patch.value;
-    return p->patch_format == PATCH_MERGE || patch_parse(j, p->patch, &p->operations);
+    if (p->patch_format == PATCH_OPERATIONS &&
+        !patch_parse(j, p->patch, forms->now_ms, &p->operations)) {
+        return 0;
+    }
+    p->may_deepen = p->operations.transfers ||
+                    p->operations.path_size_max + patch.depth > KVS_JSON_DOCUMENT_DEPTH_MAX;
+    return 1;
 }
 
 enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *forms,
@@ -85,17 +93,20 @@ enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *form
     int is_valid;
 
     arena_job_init(&a, arena, WORK_MAX);
+    a.job.pattern_parse = pattern_parse;
     p = job_alloc_zeroed(&a.job, sizeof *p);
     is_valid = p != NULL && all_parse(&a, forms, p) && !a.job.has_stopped;
     *ret = (struct forms_result){.cost = cost_of(&a, forms->patch.len)};
     if (is_valid) {
         *ret_parsed = p;
+        ret->is_extended = p->filter.has_functions || p->operations.has_operators;
         return FORMS_DONE;
     }
     if (a.job.error == NULL && !arena_job_is_exhausted(&a)) {
         return FORMS_NO_MEMORY;
     }
-    ret->detail = a.job.error != NULL ? arena_job_detail(&a) : "the patch takes too long to read";
+    ret->detail =
+        a.job.error != NULL ? arena_job_detail(&a) : "the patch or filter takes too long to read";
     return FORMS_MALFORMED;
 }
 
@@ -144,7 +155,7 @@ static int value_patch(struct arena_job *a, const struct parsed_forms *p, uint64
     if (p->patch_format == PATCH_MERGE) {
         merge_apply(j, &merged, *value, p->patch);
         *value = list_text(&merged);
-    } else if (patch_apply(j, &p->operations, size_max, value) &&
+    } else if (patch_apply(j, &p->operations, size_max, value) && p->may_deepen &&
                document_parse(a, *value, &checked)) {
         *value = checked.value; /* it is parsed for its depth */
     }

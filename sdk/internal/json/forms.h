@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Applies the `where`, the patch and the `select` of a request to the value of an item. This is all
- * that the storage service needs of the library. */
+ * Applies the `where`, the patch and the `select` of a request to the value of an item. */
 #ifndef JSON_FORMS_H
 #define JSON_FORMS_H
 
@@ -16,6 +15,7 @@ enum patch_format { PATCH_MERGE, PATCH_OPERATIONS }; /* RFC 7396 and RFC 6902 */
 struct forms {
     struct kvs_slice where, patch, select;
     enum patch_format patch_format;
+    uint64_t now_ms; /* for a patch that stores the time */
 };
 
 static inline int forms_are_given(const struct forms *f)
@@ -43,6 +43,7 @@ enum text_state {
 /* Its texts are static, or point into the arena or into the inputs. */
 struct forms_result {
     enum text_state state; /* of the value that was given; `patched` is always compact */
+    int is_extended; /* from forms_parse: they have functions, or operators beyond `increment` */
     struct kvs_slice patched;
     struct kvs_slice selected; /* ptr is NULL without `select`, or if the value is not JSON */
     const char *detail;        /* for FORMS_MALFORMED and FORMS_MISFIT: what is wrong, and where */

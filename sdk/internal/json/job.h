@@ -34,6 +34,8 @@
  * documents may be deeper, and only the owner limits their size and the memory. */
 enum dialect { REDIS, VALKEY, STRICT, PLAIN };
 
+struct pattern;
+
 struct job {
     void *owner;
     /* Returns memory that lasts as long as the results of the job, or NULL. */
@@ -41,6 +43,10 @@ struct job {
     /* Is told of further work, and returns 0 to stop the job. */
     int (*spend)(void *owner, size_t work);
     enum dialect dialect;
+    /* See pattern.h. Filters have functions only if it is set. */
+    struct pattern *(*pattern_parse)(struct job *j, struct kvs_slice text, int is_whole,
+                                     const char **ret_flaw);
+    void *matcher;     /* what pattern.c keeps between matches */
     size_t work;       /* not yet reported to the owner */
     size_t held_bytes; /* allocations, and the strings that it has read */
     int has_stopped;

@@ -1,39 +1,28 @@
 /* SPDX-License-Identifier: MIT
  *
- * JSON Patch (RFC 6902), with the further operation `increment`; see edits.h.
+ * JSON Patch (RFC 6902); see edits.h. The further operations are in operators.c.
  *
  * The value is copied once, and each operation then edits that text in place. So the memory of a
  * patch does not grow with the number of its operations. */
 #include <assert.h>
-#include <inttypes.h>
-#include <math.h>
-#include <stdio.h>
 
-#include "edits.h"
+#include "editor.h"
 
 #define MOVED_PER_WORK 8u  /* memmove is faster than reading JSON */
 #define SHOWN_SIZE_MAX 120 /* of a pointer in an error */
 
-enum kind { ADD, REMOVE, REPLACE, MOVE, COPY, TEST, INCREMENT };
-
-static const char *const KINDS[] = {"add",  "remove", "replace",   "move",
-                                    "copy", "test",   "increment", NULL};
-
-struct operation {
-    enum kind kind;
-    uint32_t number;             /* from 1 */
-    struct kvs_slice path, from; /* JSON Pointers, as compact strings without their quotes */
-    struct kvs_slice value;
-};
+static const char *const KINDS[] = {"add",       "remove", "replace", "move", "copy", "test",
+                                    "increment", "set",    "default", "min",  "max",  "merge",
+                                    "append",    "union",  "without", NULL};
 
 /* ---- parsing --------------------------------------------------------------------------------- */
 
-static int malformed(struct job *j, const struct operation *o, const char *reason)
+int operation_refuse(struct job *j, const struct operation *o, const char *reason)
 {
     return job_refusef(j, "SYNTAXERR operation %u of the patch: %s", o->number, reason);
 }
 
-static struct kvs_slice member_of(struct job *j, struct kvs_slice object, struct kvs_slice name)
+struct kvs_slice operation_member(struct job *j, struct kvs_slice object, struct kvs_slice name)
 {
     struct kvs_slice value;
 
@@ -61,66 +50,51 @@ static int is_within(struct kvs_slice inner, struct kvs_slice outer)
            memcmp(inner.ptr, outer.ptr, outer.len) == 0;
 }
 
-static int is_too_long_to_add(struct kvs_slice number)
-{
-    int64_t integer;
-
-    return number_has_only_digits(number) && kvs_i64_parse(number, &integer) != 0;
-}
-
-static int value_check(struct job *j, const struct operation *o)
-{
-    if (o->value.ptr == NULL) {
-        return malformed(j, o, "`value` is missing");
-    }
-    if (o->kind == INCREMENT && type_of(o->value) != TYPE_NUMBER) {
-        return malformed(j, o, "the `value` of an increment must be a number");
-    }
-    if (o->kind == INCREMENT && is_too_long_to_add(o->value)) {
-        return malformed(j, o, "the `value` of an increment must fit in 64 bits");
-    }
-    return 1;
-}
-
 /* As the RFC demands, members that the operation does not use are ignored. */
-static int operation_parse(struct job *j, struct kvs_slice text, struct operation *o)
+static int operation_parse(struct job *j, struct kvs_slice text, uint64_t now_ms,
+                           struct operation *o)
 {
     struct kvs_slice name;
     int kind;
 
     if (type_of(text) != TYPE_OBJECT) {
-        return malformed(j, o, "it must be an object with `op` and `path`");
+        return operation_refuse(j, o, "it must be an object with `op` and `path`");
     }
-    name = member_of(j, text, LITERAL("\"op\""));
+    name = operation_member(j, text, LITERAL("\"op\""));
     kind =
         name.ptr != NULL && type_of(name) == TYPE_STRING ? kvs_word_index(inside(name), KINDS) : -1;
     if (kind < 0) {
-        return malformed(j, o, "`op` must be add, remove, replace, move, copy, test or increment");
+        return operation_refuse(j, o,
+                                "`op` must be add, remove, replace, move, copy, test, increment, "
+                                "set, default, min, max, merge, append, union or without");
     }
     o->kind = (enum kind)kind;
-    if (!pointer_take(member_of(j, text, LITERAL("\"path\"")), &o->path)) {
-        return malformed(j, o,
-                         "`path` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
+    if (!pointer_take(operation_member(j, text, LITERAL("\"path\"")), &o->path)) {
+        return operation_refuse(
+            j, o, "`path` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
     }
     if (o->kind == REMOVE) {
         return o->path.len > 0 ||
-               malformed(j, o, "it cannot remove the whole value: delete the item");
+               operation_refuse(j, o, "it cannot remove the whole value: delete the item");
+    }
+    if (o->kind >= INCREMENT) {
+        return operator_parse(j, text, now_ms, o);
     }
     if (o->kind != MOVE && o->kind != COPY) {
-        o->value = member_of(j, text, LITERAL("\"value\""));
-        return value_check(j, o);
+        o->value = operation_member(j, text, LITERAL("\"value\""));
+        return o->value.ptr != NULL || operation_refuse(j, o, "`value` is missing");
     }
-    if (!pointer_take(member_of(j, text, LITERAL("\"from\"")), &o->from)) {
-        return malformed(j, o,
-                         "`from` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
+    if (!pointer_take(operation_member(j, text, LITERAL("\"from\"")), &o->from)) {
+        return operation_refuse(
+            j, o, "`from` must be a JSON Pointer such as /a/0, in which ~ is written ~0");
     }
     if (o->kind == MOVE && is_within(o->path, o->from)) {
-        return malformed(j, o, "a value cannot be moved into itself");
+        return operation_refuse(j, o, "a value cannot be moved into itself");
     }
     return 1;
 }
 
-int patch_parse(struct job *j, struct kvs_slice patch, struct list *ret_operations)
+int patch_parse(struct job *j, struct kvs_slice patch, uint64_t now_ms, struct patch *ret)
 {
     uint32_t count = 0;
 
@@ -133,31 +107,20 @@ int patch_parse(struct job *j, struct kvs_slice patch, struct list *ret_operatio
         if (count > PATCH_OPERATIONS_MAX) {
             return job_refuse(j, "LIMIT a patch can have at most 1000 operations");
         }
-        if (!operation_parse(j, c.member.value, &o)) {
+        if (!operation_parse(j, c.member.value, now_ms, &o)) {
             return 0;
         }
-        list_append(j, ret_operations, kvs_slice(&o, sizeof o));
+        list_append(j, &ret->operations, kvs_slice(&o, sizeof o));
+        ret->has_operators |= o.kind > INCREMENT;
+        ret->transfers |= o.from.ptr != NULL;
+        ret->path_size_max = o.path.len > ret->path_size_max ? o.path.len : ret->path_size_max;
     }
     return !j->has_stopped;
 }
 
 /* ---- finding places -------------------------------------------------------------------------- */
 
-struct editor {
-    struct job *job;
-    const struct operation *operation;
-    struct list text;
-    struct list name; /* the last token of a pointer, as a compact string */
-    size_t size_max;
-};
-
-/* Where a pointer leads. It is valid until the next edit. */
-struct place {
-    struct kvs_slice parent; /* loose, unless the value is ABSENT; ABSENT for the root */
-    struct kvs_slice value;  /* ABSENT if it could be added at the end of the parent */
-};
-
-static int misfit(struct editor *e, struct kvs_slice pointer, const char *reason)
+int misfit(struct editor *e, struct kvs_slice pointer, const char *reason)
 {
     return job_refusef(e->job, MISFIT "operation %u of the patch (%s): \"%.*s\" %s",
                        e->operation->number, KINDS[e->operation->kind],
@@ -215,7 +178,22 @@ static int element_place(struct editor *e, struct place *at)
     return 1;
 }
 
-static int place_find(struct editor *e, struct kvs_slice pointer, struct place *ret)
+/* D2: puts an empty object at a place that has no value, if the operation may do that. */
+static int parent_make(struct editor *e, struct kvs_slice pointer, struct place *at)
+{
+    size_t tail = (size_t)(end_of(list_text(&e->text)) - end_of(at->parent)) + strlen("{}}");
+
+    if (e->operation->kind < INCREMENT || type_of(at->parent) != TYPE_OBJECT) {
+        return misfit(e, pointer, "does not exist");
+    }
+    if (!value_set(e, at, LITERAL("{}"))) {
+        return 0;
+    }
+    at->value = kvs_slice(end_of(list_text(&e->text)) - tail, tail);
+    return 1;
+}
+
+int place_find(struct editor *e, struct kvs_slice pointer, struct place *ret)
 {
     struct kvs_slice rest = pointer;
 
@@ -223,8 +201,8 @@ static int place_find(struct editor *e, struct kvs_slice pointer, struct place *
     while (rest.len > 0) {
         struct kvs_slice outer = between(pointer.ptr, rest.ptr);
 
-        if (ret->value.ptr == NULL) {
-            return misfit(e, outer, "does not exist");
+        if (ret->value.ptr == NULL && !parent_make(e, outer, ret)) {
+            return 0;
         }
         if (!is_container(ret->value)) {
             return misfit(e, outer, "is neither an object nor an array");
@@ -303,8 +281,7 @@ static int splice(struct editor *e, struct kvs_slice part, const struct kvs_slic
     return job_work(e->job, size);
 }
 
-/* Replaces the value at a place, or adds it to the end of its parent. */
-static int value_set(struct editor *e, const struct place *at, struct kvs_slice value)
+int value_set(struct editor *e, const struct place *at, struct kvs_slice value)
 {
     struct kvs_slice pieces[4];
     size_t count = 0;
@@ -380,48 +357,6 @@ static int value_transfer(struct editor *e)
     return value_add(e, list_text(&copy));
 }
 
-/* Returns the length of the sum, or 0 if it is too large. */
-static int sum_print(struct job *j, struct kvs_slice a, struct kvs_slice b, char text[NUMBER_SIZE])
-{
-    int64_t x, y;
-    double sum;
-
-    if (kvs_i64_parse(a, &x) == 0 && kvs_i64_parse(b, &y) == 0) {
-        return __builtin_add_overflow(x, y, &x) ? 0 : snprintf(text, NUMBER_SIZE, "%" PRId64, x);
-    }
-    sum = number_value(j, a) + number_value(j, b);
-    job_work(j, WORK_PER_DOUBLE);
-    return isfinite(sum) ? double_print(sum, text) : 0;
-}
-
-static int value_increment(struct editor *e)
-{
-    const struct operation *o = e->operation;
-    struct kvs_slice old;
-    char sum[NUMBER_SIZE];
-    struct place at;
-    int len;
-
-    if (!place_find(e, o->path, &at)) {
-        return 0;
-    }
-    if (at.value.ptr == NULL && !is_in(&at, TYPE_OBJECT)) {
-        return misfit(e, o->path, "does not exist");
-    }
-    old = at.value.ptr != NULL ? at.value : LITERAL("0");
-    if (type_of(old) != TYPE_NUMBER) {
-        return misfit(e, o->path, "is not a number");
-    }
-    if (is_too_long_to_add(old)) {
-        return misfit(e, o->path, "is an integer of more than 64 bits");
-    }
-    len = sum_print(e->job, old, o->value, sum);
-    if (len == 0) {
-        return misfit(e, o->path, "would become too large for 64 bits");
-    }
-    return value_set(e, &at, kvs_slice(sum, (size_t)len));
-}
-
 static int operation_apply(struct editor *e)
 {
     const struct operation *o = e->operation;
@@ -437,10 +372,10 @@ static int operation_apply(struct editor *e)
     case MOVE:
     case COPY:
         return value_transfer(e);
-    case INCREMENT:
-        return value_increment(e);
     case TEST:
         break;
+    default:
+        return operator_apply(e);
     }
     if (!value_find(e, o->path, &at)) {
         return 0;
@@ -448,14 +383,13 @@ static int operation_apply(struct editor *e)
     return values_equal(e->job, at.value, o->value) || misfit(e, o->path, "has another value");
 }
 
-int patch_apply(struct job *j, const struct list *operations, size_t size_max,
-                struct kvs_slice *value)
+int patch_apply(struct job *j, const struct patch *patch, size_t size_max, struct kvs_slice *value)
 {
-    const struct operation *all = operations->ptr;
+    const struct operation *all = patch->operations.ptr;
     struct editor e = {.job = j, .size_max = size_max};
 
     list_append(j, &e.text, *value);
-    for (size_t i = 0; i < operations->size / sizeof *all && !j->has_stopped; i++) {
+    for (size_t i = 0; i < patch->operations.size / sizeof *all && !j->has_stopped; i++) {
         e.operation = &all[i];
         operation_apply(&e);
     }

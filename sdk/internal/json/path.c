@@ -9,12 +9,14 @@
  *   any      all {"||" all}
  *   all      factor {"&&" factor}
  *   factor   "!" factor | "(" any ")" | operand [comparison operand]
+ *            | ("match" | "search") "(" operand "," string ")"
  *   operand  "@" steps | "$" steps | string | number | "true" | "false" | "null"
+ *            | ("length" | "count" | "value") "(" operand ")"
  *
- * That is RFC 9535 without functions, and with the looser names of Redis and Valkey. Since != and !
- * hold for a missing member, text that a filter mistakes for a name would match everything.
- * The dialect STRICT refuses whatever the RFC does not allow. In PLAIN, a name without quotes is
- * all text up to the next dot or bracket, including white space. */
+ * That is RFC 9535, with the looser names of Redis and Valkey, whose dialects have no functions.
+ * Since != and ! hold for a missing member, text that a filter mistakes for a name would match
+ * everything. The dialect STRICT refuses whatever the RFC does not allow. In PLAIN, a name without
+ * quotes is all text up to the next dot or bracket, including white space. */
 #include "path.h"
 
 #define INDEX_MAX        ((int64_t)1 << 40) /* beyond any array, and far from an overflow */
@@ -26,7 +28,7 @@ struct parser {
     const char *begin, *at, *end;
     struct operand *last_operand;
     uint32_t step_count, nesting;
-    int has_descent, is_vague;
+    int has_descent, is_vague, has_functions;
 };
 
 static int steps_parse(struct parser *p, struct step **ret);
@@ -300,6 +302,47 @@ static int index_parse(struct parser *p, int64_t *ret)
 
 /* ---- filters --------------------------------------------------------------------------------- */
 
+static int operand_parse(struct parser *p, struct operand *o);
+static int comparand_check(struct parser *p, const struct operand *o);
+
+static int is_path(const struct operand *o)
+{
+    return o->kind == OPERAND_CURRENT || o->kind == OPERAND_ROOT;
+}
+
+/* Moves into the arguments of this function, if it stands at one. The name ends with "(". */
+static int call_take(struct parser *p, const char *name)
+{
+    if (p->job->pattern_parse == NULL || !take(p, name)) {
+        return 0;
+    }
+    p->has_functions = 1;
+    spaces_skip(p);
+    return 1;
+}
+
+static int argument_parse(struct parser *p, struct operand *function)
+{
+    const char *from = p->at;
+    struct operand *o = job_alloc_zeroed(p->job, sizeof *o);
+
+    if (o == NULL || ++p->nesting > PATH_NESTING_MAX) {
+        return job_refuse(p->job, "LIMIT a filter can have at most 32 levels");
+    }
+    if (!operand_parse(p, o)) {
+        return 0;
+    }
+    p->nesting--;
+    function->argument = o;
+    if (function->kind != OPERAND_LENGTH && !is_path(o)) {
+        return refuse_from(p, from, "count and value need a path, such as @.tags[*]");
+    }
+    if (function->kind == OPERAND_LENGTH && !comparand_check(p, o)) {
+        return 0;
+    }
+    return take_spaced(p, ")") || refuse(p, "expected ')'");
+}
+
 static int operand_parse(struct parser *p, struct operand *o)
 {
     const char *from = p->at;
@@ -315,8 +358,16 @@ static int operand_parse(struct parser *p, struct operand *o)
     if (is_quote(peek(p))) {
         return string_parse(p, &o->literal);
     }
+    o->kind = call_take(p, "length(")  ? OPERAND_LENGTH
+              : call_take(p, "count(") ? OPERAND_COUNT
+              : call_take(p, "value(") ? OPERAND_VALUE
+                                       : OPERAND_LITERAL;
+    if (o->kind != OPERAND_LITERAL) {
+        return argument_parse(p, o);
+    }
     if (is_strict(p) && word_end(p) > from && word_end(p) < p->end && *word_end(p) == '(') {
-        return refuse(p, "functions are not supported");
+        return refuse(p, "the functions that give a value are length, count and value; match and "
+                         "search are conditions");
     }
     kvs_json_begin(&reader, between(from, p->end), NULL);
     if (peek(p) <= ' ' || kvs_json_read(&reader, &literal) != 0 || literal.type > KVS_JSON_NUMBER) {
@@ -370,13 +421,38 @@ static int comparison_parse(struct parser *p, struct condition *c)
         }
     }
     if (take(p, "=~")) {
-        return refuse(p, "regular expressions are not supported");
+        return refuse(p, is_strict(p) ? "for a regular expression, write search(@.name, 'pattern')"
+                                      : "regular expressions are not supported");
     }
     if (is_arithmetic(peek(p))) {
         return refuse(p, NO_ARITHMETIC);
     }
     c->kind = CONDITION_EXISTS;
-    return c->left.kind != OPERAND_LITERAL || refuse(p, "expected a comparison");
+    return is_path(&c->left) || refuse(p, "expected a comparison");
+}
+
+/* After the parenthesis of match or search. */
+static int matching_parse(struct parser *p, struct condition *c, int is_whole)
+{
+    struct kvs_slice pattern;
+    const char *from, *flaw = NULL;
+
+    c->kind = CONDITION_MATCHES;
+    if (!operand_parse(p, &c->left) || !comparand_check(p, &c->left)) {
+        return 0;
+    }
+    if (!take_spaced(p, ",") || !is_quote(peek(p))) {
+        return refuse(p, "expected a comma, and then a pattern in quotes");
+    }
+    from = p->at;
+    if (!string_parse(p, &pattern)) {
+        return 0;
+    }
+    c->pattern = p->job->pattern_parse(p->job, string_decode(p->job, pattern), is_whole, &flaw);
+    if (c->pattern == NULL) {
+        return refuse_from(p, from, flaw != NULL ? flaw : "");
+    }
+    return take_spaced(p, ")") || refuse(p, "expected ')'");
 }
 
 static struct condition *factor_parse(struct parser *p);
@@ -387,7 +463,8 @@ static struct condition *negation_parse(struct parser *p)
     const char *from = p->at;
     struct condition *c = factor_parse(p);
 
-    if (c != NULL && is_strict(p) && *from != '(' && c->kind != CONDITION_EXISTS) {
+    if (c != NULL && is_strict(p) && *from != '(' && c->kind != CONDITION_EXISTS &&
+        c->kind != CONDITION_MATCHES) {
         refuse_from(p, from, "after !, a comparison needs parentheses");
     }
     return c;
@@ -411,6 +488,10 @@ static struct condition *factor_parse(struct parser *p)
         if (!take_spaced(p, ")")) {
             refuse(p, "expected ')'");
         }
+    } else if (call_take(p, "match(")) {
+        matching_parse(p, c, 1);
+    } else if (call_take(p, "search(")) {
+        matching_parse(p, c, 0);
     } else {
         comparison_parse(p, c);
     }
@@ -668,6 +749,7 @@ int filter_parse(struct job *j, struct kvs_slice text, struct filter *ret)
 
     ret->condition = group_parse(&p, 1);
     ret->last_operand = p.last_operand;
+    ret->has_functions = p.has_functions;
     if (ret->condition == NULL) {
         return 0;
     }

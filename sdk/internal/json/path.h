@@ -40,7 +40,16 @@ static inline int step_is(const struct step *s, enum step_kind kind)
 }
 
 struct operand {
-    enum { OPERAND_LITERAL, OPERAND_CURRENT, OPERAND_ROOT } kind;
+    enum {
+        OPERAND_LITERAL,
+        OPERAND_CURRENT,
+        OPERAND_ROOT,
+        OPERAND_LENGTH,
+        OPERAND_COUNT,
+        OPERAND_VALUE
+    } kind;
+    struct operand *argument; /* of the last three, which are functions */
+    char digits[24];          /* their result, if it is a number */
     struct step *steps;
     struct kvs_slice literal;
     struct list found;       /* struct match: its values */
@@ -50,10 +59,18 @@ struct operand {
 
 struct condition {
     struct condition *next, *first; /* its sibling and its children */
-    enum { CONDITION_ANY, CONDITION_ALL, CONDITION_NOT, CONDITION_EXISTS, CONDITION_COMPARES } kind;
+    enum {
+        CONDITION_ANY,
+        CONDITION_ALL,
+        CONDITION_NOT,
+        CONDITION_EXISTS,
+        CONDITION_COMPARES,
+        CONDITION_MATCHES
+    } kind;
     uint32_t place;  /* in the text of the path; never 0 */
     uint32_t orders; /* the set of enum order for which a comparison holds */
     struct operand left, right;
+    struct pattern *pattern; /* that `left` must match */
 };
 
 struct path {
@@ -78,6 +95,7 @@ uint32_t paths_parse(struct job *j, struct kvs_slice text, const char *what, uin
 struct filter {
     struct condition *condition;
     struct operand *last_operand;
+    int has_functions;
 };
 
 int filter_parse(struct job *j, struct kvs_slice text, struct filter *ret);

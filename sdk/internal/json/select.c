@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
  * Finds the values that a path matches; see path.h. */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "path.h"
+#include "pattern.h"
 
 struct walk {
     struct job *job;
@@ -74,19 +78,66 @@ static int takes_loose(const struct step *s)
 
 /* ---- filters --------------------------------------------------------------------------------- */
 
+static struct kvs_slice found_single(const struct list *found)
+{
+    return found_count(found) == 0 ? ABSENT : found_value(found, 0);
+}
+
+static const struct list *operand_find(struct walk *w, struct operand *o, struct kvs_slice current);
+
+/* The number of its characters, elements or members; or -1. */
+static int64_t length_of(struct job *j, struct kvs_slice value)
+{
+    int64_t count = 0;
+
+    if (value.ptr != NULL && is_container(value)) {
+        return children_count(j, value);
+    }
+    if (value.ptr == NULL || type_of(value) != TYPE_STRING) {
+        return -1;
+    }
+    value = string_decode(j, value);
+    for (size_t i = 0; i < value.len; i++) {
+        count += ((unsigned char)value.ptr[i] & 0xc0) != 0x80;
+    }
+    return count;
+}
+
+/* RFC 9535, 2.4. Its result is ABSENT for what the RFC calls Nothing. */
+static struct kvs_slice function_call(struct walk *w, struct operand *o, struct kvs_slice current)
+{
+    const struct list *given = operand_find(w, o->argument, current);
+    int64_t number = (int64_t)found_count(given);
+
+    if (o->kind == OPERAND_VALUE) {
+        return number == 1 ? found_single(given) : ABSENT;
+    }
+    if (o->kind == OPERAND_LENGTH) {
+        number = length_of(w->job, found_single(given));
+    }
+    return number < 0 ? ABSENT
+                      : kvs_slice(o->digits, (size_t)snprintf(o->digits, sizeof o->digits,
+                                                              "%" PRId64, number));
+}
+
 /* Returns its values. A path from the root is followed only once in a document. */
 static const struct list *operand_find(struct walk *w, struct operand *o, struct kvs_slice current)
 {
     struct walk inner = {.job = w->job, .root = w->root, .found = &o->found};
     struct kvs_slice origin = o->kind == OPERAND_ROOT ? w->root : o->literal;
 
-    if (o->kind == OPERAND_CURRENT) {
+    if (o->argument != NULL) {
+        origin = function_call(w, o, current);
+    } else if (o->kind == OPERAND_CURRENT) {
         origin = current;
     } else if (o->origin == origin.ptr) {
         return &o->found;
     }
     o->origin = origin.ptr;
     o->found.size = 0;
+    if (origin.ptr == NULL) {
+        return &o->found;
+    }
     if (!takes_loose(o->steps)) {
         origin = value_compact(w->job, origin);
     }
@@ -125,9 +176,13 @@ static int strict_comparison_holds(struct job *j, struct kvs_slice a, uint32_t o
     return are_equal ? (orders & EQUAL) != 0 : orders == (LESS | GREATER);
 }
 
-static struct kvs_slice found_single(const struct list *found)
+static int text_matches(struct job *j, const struct pattern *pattern, struct kvs_slice value)
 {
-    return found_count(found) == 0 ? ABSENT : found_value(found, 0);
+    if (value.ptr == NULL || type_of(value) != TYPE_STRING) {
+        return 0;
+    }
+    value = string_decode(j, value);
+    return !j->has_stopped && pattern->matches(j, pattern, value);
 }
 
 static int operands_test(struct walk *w, struct condition *c, struct kvs_slice current)
@@ -140,6 +195,9 @@ static int operands_test(struct walk *w, struct condition *c, struct kvs_slice c
 
     if (c->kind == CONDITION_EXISTS) {
         return found_count(left) > 0;
+    }
+    if (c->kind == CONDITION_MATCHES) {
+        return text_matches(w->job, c->pattern, found_single(left));
     }
     right = operand_find(w, &c->right, current);
     if (w->job->dialect == STRICT) {

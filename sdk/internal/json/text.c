@@ -121,20 +121,35 @@ int map_make(struct job *j, struct map *m, size_t count_max)
     return m->members != NULL && m->slots != NULL;
 }
 
-struct member *map_at(struct job *j, struct map *m, struct kvs_slice name)
+/* The slot of this name, or the empty one that it would take; NULL if the job has stopped. */
+static inline uint32_t *slot_find(struct job *j, const struct map *m, struct kvs_slice name)
 {
     size_t mask = ((size_t)1 << m->bits) - 1;
 
     for (size_t i = name_hash(name) >> (64 - m->bits); job_work(j, name.len); i = (i + 1) & mask) {
-        if (m->slots[i] == 0) {
-            m->members[m->count++] = (struct member){.name = name};
-            m->slots[i] = m->count;
-        }
-        if (kvs_slice_eq(m->members[m->slots[i] - 1].name, name)) {
-            return &m->members[m->slots[i] - 1];
+        if (m->slots[i] == 0 || kvs_slice_eq(m->members[m->slots[i] - 1].name, name)) {
+            return &m->slots[i];
         }
     }
     return NULL;
+}
+
+struct member *map_at(struct job *j, struct map *m, struct kvs_slice name)
+{
+    uint32_t *slot = slot_find(j, m, name);
+
+    if (slot != NULL && *slot == 0) {
+        m->members[m->count++] = (struct member){.name = name};
+        *slot = m->count;
+    }
+    return slot == NULL ? NULL : &m->members[*slot - 1];
+}
+
+struct member *map_find(struct job *j, const struct map *m, struct kvs_slice name)
+{
+    const uint32_t *slot = slot_find(j, m, name);
+
+    return slot == NULL || *slot == 0 ? NULL : &m->members[*slot - 1];
 }
 
 int map_load(struct job *j, struct map *m, struct kvs_slice object, int64_t more)

@@ -164,6 +164,8 @@ struct map {
 int map_make(struct job *j, struct map *m, size_t count_max);
 /* Finds a member, or adds one whose value is ABSENT. */
 struct member *map_at(struct job *j, struct map *m, struct kvs_slice name);
+/* Returns NULL if there is no such member. */
+struct member *map_find(struct job *j, const struct map *m, struct kvs_slice name);
 /* Starts a map with the members of an object, and room for so many others. */
 int map_load(struct job *j, struct map *m, struct kvs_slice object, int64_t more);
 
@@ -175,6 +177,20 @@ enum order { LESS = 1, EQUAL = 2, GREATER = 4 };
 enum order scalars_compare(struct job *j, struct kvs_slice a, struct kvs_slice b);
 /* The order of members does not matter, nor how a number is written. */
 int values_equal(struct job *j, struct kvs_slice a, struct kvs_slice b);
+/* Appends a text that equal values share, and no others. Not for arrays and objects. */
+void scalar_normalize(struct job *j, struct list *out, struct kvs_slice value);
+
+/* ---- decimal.c ------------------------------------------------------------------------------- */
+
+#define DECIMAL_SIZE 80u
+
+/* Exactly, as the sign of a - b. */
+int decimals_compare(struct kvs_slice a, struct kvs_slice b);
+/* D4: the sum keeps the decimal places of both, and is rounded half to even beyond 38 digits. It
+ * looks like an integer only if both do. Returns its length. */
+size_t decimals_add(struct job *j, struct kvs_slice a, struct kvs_slice b, char sum[DECIMAL_SIZE]);
+/* Appends a text that equal numbers share. */
+void decimal_normalize(struct job *j, struct list *out, struct kvs_slice number);
 
 /* ---- number.c -------------------------------------------------------------------------------- */
 

@@ -6,6 +6,7 @@
 
 #include "api/lean.h"
 #include "following.h"
+#include "kvs/levels.h"
 #include "reach/reach.h"
 
 /* ---- render.c -------------------------------------------------------------------------------- */
@@ -66,7 +67,14 @@ enum accepted accepted_form(struct kvs_slice accept);
     "smaller"
 
 /* Returns 0, KVS_EINVAL with *ret_detail in the arena, or KVS_ENOMEM after failing the arena. */
-int forms_check(struct kvs_arena *arena, const struct forms *forms, const char **ret_detail);
+int forms_check(struct kvs_arena *arena, const struct forms *forms, uint32_t level,
+                const char **ret_detail);
+/* That is the detail, with KVS_ESTATE, if they need a higher feature level. */
+#define NEEDS_UPSERTS                                                                              \
+    "upserts, functions in filters, and operations other than `increment` and those of RFC 6902 "  \
+    "need feature level 11: upgrade the servers that GET /v1/cluster names in "                    \
+    "feature_level_held_by"
+void answer_needs_upserts(struct storage *s, struct kvs_request *req);
 /* Refuses and completes a request whose forms are malformed, or that some servers of the cluster do
  * not know yet. Returns 0 if they are valid, or if there are none. */
 int answer_bad_forms(struct storage *s, struct kvs_request *req, const struct forms *forms);
@@ -276,6 +284,7 @@ enum {
     PUT_MAP_VERSION,
     PUT_REAL_KEY,
     PUT_WHERE,
+    PUT_UPSERT,
     PUT_RESTORE
 };
 /* The choices of `format` and `order`; those of `read` are READ_COMMITTED and so on. */
@@ -314,7 +323,8 @@ enum {
     DEL_WHERE,
     /* A patch has all those, too. */
     PATCH_TTL,
-    PATCH_SELECT
+    PATCH_SELECT,
+    PATCH_UPSERT
 };
 enum { LIST_TABLE, LIST_PREFIX, LIST_START, LIST_END, LIST_PAGE };
 enum {
@@ -336,6 +346,8 @@ enum {
     PAGE_SELECT,
     PAGE_VALUES,
     PAGE_COUNT,
+    PAGE_STATS,
+    PAGE_GROUP_BY,
     PAGE_LIMIT,
     PAGE_MAX_BYTES,
     PAGE_MAX_EXAMINED,

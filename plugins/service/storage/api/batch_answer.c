@@ -37,7 +37,8 @@ static void render_done(struct kvs_buf *out, const struct write_op *op)
                                       [WRITE_GOT] = 200};
 
     kvs_buf_append_str(out, "{\"status\":");
-    kvs_json_u64(out, op->selected.ptr != NULL ? 200 : STATUS[op->result]);
+    kvs_json_u64(out, op->selected.ptr != NULL && op->result != WRITE_CREATED ? 200
+                                                                              : STATUS[op->result]);
     render_version_member(out, op->result == WRITE_GOT ? op->got.version : op->version);
     if (op->result == WRITE_GOT && op->selected.ptr != NULL) {
         kvs_buf_append_str(out, ",\"item\":");

@@ -29,6 +29,7 @@ enum member {
     M_IF_VERSION,
     M_IF_ABSENT,
     M_IF_PRESENT,
+    M_UPSERT,
     M_TABLE,
     M_BY,
     M_WHERE,
@@ -61,6 +62,7 @@ static const char *const MEMBERS[] = {"op",
                                       "if_version",
                                       "if_absent",
                                       "if_present",
+                                      "upsert",
                                       "table",
                                       "by",
                                       "where",
@@ -235,6 +237,12 @@ static void take_scalar(struct reading *rd, enum member member, const struct kvs
         *(member == M_IF_ABSENT ? &w->if_absent : &w->if_present) = v->type == KVS_JSON_TRUE;
         if (v->type != KVS_JSON_TRUE && v->type != KVS_JSON_FALSE) {
             complain(rd, "if_absent and if_present must be true or false");
+        }
+        break;
+    case M_UPSERT:
+        w->upserts = v->type == KVS_JSON_TRUE;
+        if (v->type != KVS_JSON_TRUE && v->type != KVS_JSON_FALSE) {
+            complain(rd, "upsert must be true or false");
         }
         break;
     case M_TABLE:
@@ -460,11 +468,18 @@ static void take_patch(struct reading *rd)
 
 static void take_forms(struct reading *rd)
 {
+    uint32_t level = loop_here(rd->b->svc)->map->feature_level;
     struct write_op *w = &rd->op->op;
     const char *detail;
 
     if (w->kind == WRITE_PATCH || (rd->seen & PATCHES) != 0) {
         take_patch(rd);
+    }
+    if (w->upserts && w->kind != WRITE_PUT && w->kind != WRITE_PATCH) {
+        complain(rd, "only a put or a patch takes `upsert`");
+    }
+    if (w->upserts && level < KVS_LEVEL_UPSERTS) {
+        complain(rd, NEEDS_UPSERTS);
     }
     if (rd->forms.select.ptr != NULL && w->kind != WRITE_GET && w->kind != WRITE_PATCH) {
         complain(rd, "only a get or a patch takes `select`");
@@ -472,7 +487,7 @@ static void take_forms(struct reading *rd)
     if (rd->op->wrong != NULL) {
         return;
     }
-    if (forms_check(&rd->b->req->arena, &rd->forms, &detail) != 0) {
+    if (forms_check(&rd->b->req->arena, &rd->forms, level, &detail) != 0) {
         complain(rd, detail);
         return;
     }

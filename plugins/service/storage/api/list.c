@@ -27,12 +27,15 @@ static void rows_forget(struct share *sh)
 {
     size_t passed = (size_t)(sh->next - share_rows(sh));
     size_t bytes = passed < share_row_count(sh) ? sh->next->position_at : sh->positions.len;
+    size_t json_bytes = passed < share_row_count(sh) ? sh->next->json_at : sh->json.len;
     struct row *rows = (struct row *)(void *)sh->rows.ptr;
 
+    kvs_buf_drop(&sh->json, json_bytes);
     kvs_buf_drop(&sh->positions, bytes);
     kvs_buf_drop(&sh->rows, passed * sizeof *rows);
     for (size_t i = 0; i < share_row_count(sh); i++) {
         rows[i].position_at -= (uint32_t)bytes;
+        rows[i].json_at -= (uint32_t)json_bytes;
     }
 }
 

@@ -24,6 +24,7 @@
 #define STORAGE_LIST_H
 
 #include "api/scope.h"
+#include "json/stats.h"
 
 #define EXAMINED_DEFAULT 10000u
 #define PAGE_COST_MAX    (16u << 20) /* see forms_result.cost */
@@ -52,8 +53,9 @@ struct query {
     struct kvs_slice cursor;             /* as it was given */
     struct kvs_slice after;              /* its position, without the head of a span; or missing */
     uint32_t includes_after;
-    uint32_t has_spans; /* all servers understand version 4 of items.share */
-    struct forms forms;
+    uint32_t has_spans;  /* all servers understand version 4 of items.share */
+    struct forms forms;  /* in a count, rows have only what it selects, as plain JSON */
+    struct stats *stats; /* D9, on the server that responds; or NULL */
     /* If not 0, it is counted by ranks; see struct range_count. */
     uint32_t portion;
     struct kvs_slice through;
@@ -213,6 +215,8 @@ struct page {
     struct amount amount;
     struct kvs_slice last; /* the position of the last entry */
     uint32_t more, is_too_costly;
+    uint32_t is_unsummed; /* the statistics have failed; without `detail`, for lack of memory */
+    const char *detail;
     uint32_t short_count; /* so many shares have got a new quota, and the page is not valid */
 };
 

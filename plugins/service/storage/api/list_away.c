@@ -355,7 +355,7 @@ void items_share(void *self, struct kvs_request *req)
     int rc = read_query(&in, &req->arena, version, &q);
 
     if (rc == 0) {
-        rc = forms_check(&req->arena, &q.forms,
+        rc = forms_check(&req->arena, &q.forms, UINT32_MAX,
                          &detail); /* a failure of the arena replaces the response */
     }
     if (rc != 0) {

@@ -87,12 +87,20 @@ static void share_runs_out(struct share *sh, struct page *page)
 static void page_add(const struct list *l, struct page *page, const struct share *sh,
                      const struct row *row)
 {
-    if (l->away_version != 0 || row->json_len > 0) {
+    if (l->q.stats != NULL && row->kind == ROW_MATCH) {
+        page->is_unsummed = !stats_add(l->q.stats, row_json(sh, row), &page->detail);
+    } else if (l->away_version != 0 || row->json_len > 0) {
         kvs_buf_append(&page->rows, &(struct page_row){sh, row}, sizeof(struct page_row));
     }
     amount_add(&page->amount, row);
     page->last = row_position(sh, row);
     page->is_too_costly = row->kind == ROW_TOO_COSTLY;
+}
+
+static int page_is_full(const struct list *l, const struct page *page)
+{
+    return page->is_too_costly || page->is_unsummed || amount_reaches(&page->amount, &l->q.page) ||
+           (l->q.stats != NULL && stats_is_full(l->q.stats));
 }
 
 /* After a share has run out, the merge goes on without it. So it finds all shares that can be short
@@ -105,7 +113,7 @@ static void rows_merge(struct list *l, struct heap *h, struct page *page)
         struct share *sh = h->at[0].source;
 
         page_add(l, page, sh, sh->next++);
-        has_ended = page->is_too_costly || amount_reaches(&page->amount, &l->q.page);
+        has_ended = page_is_full(l, page);
         if (sh->next < share_rows(sh) + share_row_count(sh)) {
             heap_advance(h, row_position(sh, sh->next));
             continue;
@@ -266,6 +274,14 @@ void page_respond(struct list *l, const struct page *page)
         kvs_refuse(req, 413, "too_large", TOO_COSTLY);
         return;
     }
+    if (page->is_unsummed && page->detail == NULL) {
+        kvs_no_memory(req);
+        return;
+    }
+    if (page->is_unsummed) {
+        kvs_refuse(req, 409, "wrong_type", "%s", page->detail);
+        return;
+    }
     ends = ends_make(l, page);
     if (l->q.is_backward) {
         rows_reverse(page);
@@ -276,6 +292,10 @@ void page_respond(struct list *l, const struct page *page)
         kvs_json_u64(&b, page->amount.of[MEASURE_ITEMS]);
     } else {
         put_items(l, page, &b);
+    }
+    if (l->q.stats != NULL) {
+        kvs_buf_append_str(&b, ",\"groups\":");
+        stats_put(l->q.stats, &b);
     }
     if (l->q.ndjson) {
         put_headers(l, page, ends);

@@ -48,11 +48,13 @@ static void item_judge(struct share *sh, struct parsed_forms *forms,
                 : outcome == FORMS_TOO_COSTLY ? ROW_TOO_COSTLY
                                               : ROW_MISS;
     sh->no_memory |= outcome == FORMS_NO_MEMORY;
-    if (row->kind == ROW_MATCH && !q->counts && q->is_lean) {
+    if (row->kind == ROW_MATCH && q->counts) {
+        kvs_buf_append(&sh->json, result.selected.ptr, result.selected.len);
+    } else if (row->kind == ROW_MATCH && q->is_lean) {
         render_lean_item(&sh->json, c->p, &c->item, result.selected, (int)q->with_value);
-    } else if (row->kind == ROW_MATCH && !q->counts && result.selected.ptr != NULL) {
+    } else if (row->kind == ROW_MATCH && result.selected.ptr != NULL) {
         render_selected(&sh->json, c->p, &c->item, result.selected);
-    } else if (row->kind == ROW_MATCH && !q->counts) {
+    } else if (row->kind == ROW_MATCH) {
         render_item(&sh->json, c->p, &c->item, (int)q->with_value);
     }
     kvs_arena_fini(&arena);

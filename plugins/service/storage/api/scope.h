@@ -5,7 +5,6 @@
 #define STORAGE_SCOPE_H
 
 #include "api/api.h"
-#include "kvs/levels.h"
 
 #define SPAN_COUNT_MAX 32u
 

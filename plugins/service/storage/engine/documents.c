@@ -33,14 +33,18 @@ uint32_t evaluation_init(struct evaluation *e, struct partition *p, const struct
     struct parsed_forms *parsed;
     enum forms_outcome outcome;
     char room[KVS_KEY_SIZE_MAX];
-    struct item_view item;
+    struct item_view item = {.value = kvs_slice_str("{}")};
+    struct forms dated = *forms;
 
+    dated.now_ms = forms->patch_format == PATCH_OPERATIONS ? kvs_now_ms(p->host) : 0;
     kvs_arena_init(&e->arena, p->host, e->room, sizeof e->room);
-    outcome = forms_parse(&e->arena, forms, &parsed, &e->result);
+    outcome = forms_parse(&e->arena, &dated, &parsed, &e->result);
     KVS_ASSERT(p->host, outcome != FORMS_MALFORMED);
     if (outcome == FORMS_DONE) {
         p->work += e->result.cost / WRITE_WORK_SIZE;
-        item_view_fill(p, it, &item, room);
+        if (it != NULL) {
+            item_view_fill(p, it, &item, room);
+        }
         outcome = item_apply(&e->arena, parsed, &item, p->conf.limits.max_value_bytes, &e->result);
         p->work += e->result.cost / WRITE_WORK_SIZE;
     }

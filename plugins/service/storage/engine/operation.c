@@ -46,7 +46,7 @@ static int conditions_hold(const struct partition *p, struct write_op *op, const
 
 int op_would_run(const struct partition *p, struct write_op *op, const struct item *it)
 {
-    return conditions_hold(p, op, it) && (op->kind != WRITE_PATCH || it != NULL) &&
+    return conditions_hold(p, op, it) && (op->kind != WRITE_PATCH || it != NULL || op->upserts) &&
            (op->kind != WRITE_PUT || op->value.len <= p->conf.limits.max_value_bytes);
 }
 
@@ -367,7 +367,7 @@ static uint32_t patch_admit(struct partition *p, const struct write_batch *wb,
     enum verdict verdict =
         wb->verdict == GRANTED ? account_ask(p->conf.account, FOR_WRITE, size) : wb->verdict;
 
-    if (verdict == ONLY_SMALLER && put.value.len < item_value_len(it)) {
+    if (verdict == ONLY_SMALLER && it != NULL && put.value.len < item_value_len(it)) {
         v->bound = it;
     } else if (verdict != GRANTED && verdict != WAIT) {
         return WRITE_OVER_MEMORY;
@@ -385,11 +385,15 @@ static uint32_t patch_admit(struct partition *p, const struct write_batch *wb,
 static uint32_t op_patch(struct partition *p, struct batch *b, struct write_batch *wb,
                          struct write_op *op, struct item *it, const struct forms_result *made)
 {
-    struct version_change v = {.success = WRITE_REPLACED};
+    struct version_change v = {.success = it == NULL ? WRITE_CREATED : WRITE_REPLACED,
+                               .parts = {.content_type = kvs_slice_str("application/json"),
+                                         .expires_at_ms = op->expires_at_ms}};
     char room[KVS_KEY_SIZE_MAX];
     uint32_t result;
 
-    version_parts(p, it, &v.parts, room);
+    if (it != NULL) {
+        version_parts(p, it, &v.parts, room);
+    }
     if (op->sets_expiry) {
         v.parts.expires_at_ms = op->expires_at_ms;
     }
@@ -482,7 +486,7 @@ static uint32_t op_apply_forms(struct partition *p, struct batch *b, struct writ
         result = op_apply(p, b, wb, op, it, e.result.selected);
     }
     evaluation_fini(&e, op, wb->arena);
-    return result;
+    return it == NULL && result == WRITE_UNMATCHED ? WRITE_PRECONDITION : result;
 }
 
 static uint32_t op_held(const struct write_batch *wb, struct write_op *op)
@@ -504,7 +508,7 @@ uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, st
     if (op->kind == WRITE_GET) {
         get_count(p, it);
     }
-    if (it == NULL && (op->kind == WRITE_DELETE || op->kind == WRITE_PATCH) &&
+    if (it == NULL && (op->kind == WRITE_DELETE || op->kind == WRITE_PATCH) && !op->upserts &&
         (holds || !wb->is_transaction)) {
         return WRITE_NOT_FOUND;
     }
@@ -514,7 +518,7 @@ uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, st
     if (op->spares_part && it != NULL && it->type == TYPE_PART) {
         return WRITE_FORBIDDEN;
     }
-    if (op->forms != NULL && it != NULL) {
+    if (op->forms != NULL && (it != NULL || op->upserts)) {
         return op_apply_forms(p, b, wb, op, it);
     }
     return op_apply(p, b, wb, op, it, kvs_slice(NULL, 0));
@@ -565,6 +569,7 @@ void op_select_again(struct partition *p, const struct write_batch *wb, struct w
 {
     const struct item *it = op_present(p, op, kvs_now_ms(p->host));
     struct version version = it == NULL ? (struct version){0} : item_version(p, it);
+    uint32_t result = op->result;
     struct evaluation e;
 
     op->result = WRITE_FORGOTTEN;
@@ -574,7 +579,7 @@ void op_select_again(struct partition *p, const struct write_batch *wb, struct w
     if (evaluation_init(&e, p, &(struct forms){.select = op->forms->select}, it) == WRITE_NONE &&
         e.result.selected.ptr != NULL && value_return(p, wb, op, e.result.selected) == WRITE_NONE) {
         op->selected = op->got.value;
-        op->result = WRITE_REPLACED;
+        op->result = result;
     }
     evaluation_fini(&e, op, wb->arena);
 }

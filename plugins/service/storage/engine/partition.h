@@ -257,7 +257,7 @@ struct write_op {
     struct kvs_slice key, partition_key; /* partition_key.ptr is NULL if it equals the key */
     struct kvs_slice value; /* of a PATCH: its text, which counts as its size at first */
     struct kvs_slice content_type;
-    /* PUT, TOUCH; for ADD only if it creates the item; for PATCH only with `sets_expiry`. */
+    /* PUT, TOUCH; for ADD and PATCH if it creates the item; for PATCH also with `sets_expiry`. */
     uint64_t expires_at_ms;
     const struct forms *forms; /* valid ones, or NULL */
     /* Out, in the arena: what forms->select has left of the value; otherwise ptr is NULL. */
@@ -275,6 +275,7 @@ struct write_op {
     uint32_t spares_part; /* refuse it if the present item has KVS_PART_TYPE */
     uint32_t place;       /* see write_batch.root */
     uint32_t sets_expiry;
+    uint32_t upserts; /* D1: for `forms`, a missing item counts as {} */
 };
 
 static inline int op_only_reads(const struct write_op *op)

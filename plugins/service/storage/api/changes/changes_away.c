@@ -288,7 +288,7 @@ static void take_scope(struct feed *f, struct kvs_reader *in, uint32_t flags)
     f->is_live = kvs_read_u8(in) == 1;
     f->forms.where = slice_take(in);
     f->forms.select = slice_take(in);
-    if (!in->failed && forms_check(&f->req->arena, &f->forms, &detail) != 0) {
+    if (!in->failed && forms_check(&f->req->arena, &f->forms, UINT32_MAX, &detail) != 0) {
         kvs_read_fail(in);
     }
 }

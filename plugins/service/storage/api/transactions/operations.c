@@ -13,7 +13,8 @@
 #define SETS_EXPIRY   8u
 #define SPARES_PART   16u
 #define IS_JSON_PATCH 32u
-#define HAS_TEXT      64u /* the first one; the next bits are for the others */
+#define UPSERTS       64u
+#define HAS_TEXT      128u /* the first one; the next bits are for the others */
 
 enum { PARTITION_KEY, VALUE, CONTENT_TYPE, WHERE, SELECT, TEXT_COUNT };
 
@@ -24,7 +25,7 @@ void operation_put(struct kvs_buf *b, const struct write_op *op)
                                                 forms.where, forms.select};
     uint32_t flags = (op->if_absent ? IF_ABSENT : 0) | (op->if_match ? IF_MATCH : 0) |
                      (op->if_present ? IF_PRESENT : 0) | (op->sets_expiry ? SETS_EXPIRY : 0) |
-                     (op->spares_part ? SPARES_PART : 0) |
+                     (op->spares_part ? SPARES_PART : 0) | (op->upserts ? UPSERTS : 0) |
                      (forms.patch_format == PATCH_OPERATIONS ? IS_JSON_PATCH : 0);
 
     for (uint32_t i = 0; i < TEXT_COUNT; i++) {
@@ -80,7 +81,7 @@ static int is_sound(const struct write_op *op, const struct forms *forms, struct
            op->key.len <= KVS_KEY_SIZE_MAX && partition_key.len > 0 &&
            partition_key.len <= KVS_KEY_SIZE_MAX && content_type_ok(op->content_type) &&
            (op->value.ptr != NULL || (op->kind != WRITE_PUT && op->kind != WRITE_PATCH)) &&
-           forms_check(arena, forms, &detail) == 0;
+           forms_check(arena, forms, UINT32_MAX, &detail) == 0;
 }
 
 static void operation_take(struct kvs_reader *in, struct kvs_arena *arena, struct write_op *op)
@@ -105,12 +106,13 @@ static void operation_take(struct kvs_reader *in, struct kvs_arena *arena, struc
     op->if_present = (flags & IF_PRESENT) != 0;
     op->sets_expiry = (flags & SETS_EXPIRY) != 0;
     op->spares_part = (flags & SPARES_PART) != 0;
+    op->upserts = (flags & UPSERTS) != 0;
     op->partition_key = texts[PARTITION_KEY];
     op->value = texts[VALUE];
     op->content_type = texts[CONTENT_TYPE];
     forms = (struct forms){texts[WHERE], op->kind == WRITE_PATCH ? op->value : kvs_slice(NULL, 0),
                            texts[SELECT],
-                           (flags & IS_JSON_PATCH) != 0 ? PATCH_OPERATIONS : PATCH_MERGE};
+                           (flags & IS_JSON_PATCH) != 0 ? PATCH_OPERATIONS : PATCH_MERGE, 0};
     if (in->failed || !is_sound(op, &forms, arena)) {
         kvs_read_fail(in);
         return;
