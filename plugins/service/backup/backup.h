@@ -204,9 +204,11 @@ struct archiver {
     json_t *progress; /* `series` of the cluster's file */
     uint32_t has_progress_changed;
     json_t *strangers; /* the same of other clusters in the archive; NULL until they are read */
-    struct kvs_buf changes, items; /* of the files being filled */
-    uint64_t busy_until_ns;        /* until then, `changes` keeps its memory */
-    json_t *to_prune;              /* names of series, or NULL */
+    /* Of the files being filled. All jobs of the crew use `changes`, also to read files, so none of
+     * them finds its contents there after a call of the store. */
+    struct kvs_buf changes, items;
+    uint64_t busy_until_ns; /* until then, `changes` keeps its memory */
+    json_t *to_prune;       /* names of series, or NULL */
     uint32_t has_pruned;
     uint64_t rewrites_begun;
     struct setup setup;

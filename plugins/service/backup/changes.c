@@ -380,6 +380,19 @@ static int has_transaction(const struct kvs_buf *pages)
     return pages->len > 0 && memmem(pages->ptr, pages->len, MEMBER, strlen(MEMBER)) != NULL;
 }
 
+/* Other jobs fill a->changes during the calls of the store, so this one takes its pages along. */
+static int admit_transactions(struct archiver *a, struct kvs_error *err)
+{
+    struct kvs_buf pages = a->changes;
+    int rc;
+
+    kvs_buf_init(&a->changes, a->host, &backup_memory);
+    rc = archive_admit_transactions(a->store, err);
+    kvs_buf_fini(&a->changes);
+    a->changes = pages;
+    return rc;
+}
+
 static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, struct kvs_error *err)
 {
     char path[STORE_NAME_SIZE];
@@ -389,7 +402,7 @@ static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, st
         a->busy_until_ns = ns_after(a, 2 * a->conf->changes_every_ms);
     }
     if (!a->store->has_transactions && has_transaction(&a->changes)) {
-        rc = archive_admit_transactions(a->store, err);
+        rc = admit_transactions(a, err);
         if (rc != 0) {
             return rc;
         }

@@ -6,9 +6,10 @@ import threading
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
-from harness import WAIT_S, until
+from harness import WAIT_S, Server, until
 
 BACKUP = "plugins.service.backup."
 COMMIT = "/v1/transactions"
@@ -64,6 +65,22 @@ def copy_begun(server, table, query=""):
     if "cursor" in begun:
         server.must("DELETE", f"{path}&cursor={begun['cursor']}")
     return begun
+
+
+def keys_in(server: Server, table: str) -> list[str]:
+    items = server.must("GET", f"/v1/tables/{table}/items")["items"]
+    return sorted(item["key"] for item in items)
+
+
+def test_each_table_keeps_its_own_changes_while_the_archive_gets_its_new_format(
+    server: Server, archive: Path
+) -> None:
+    archived(server, 0)
+    for table in "ab":
+        server.must("PUT", f"/v1/tables/{table}/items/of-{table}", 1)
+    archived(server, commit(server, 1)["written_at"])
+    ctl(server, "restore", archive, "a=a1", "b=b1")
+    assert [keys_in(server, t) for t in ("a1", "b1")] == [["k", "of-a"], ["k", "of-b"]]
 
 
 def test_a_snapshot_and_a_split_keep_the_time_of_the_last_transaction(server):
