@@ -104,6 +104,24 @@ static int stays_together(const struct batch_request *b, const struct table *t)
     return 1;
 }
 
+/* An atomic batch may also rely on the partitions that its keys have now, as it could before it
+ * became a transaction. */
+static int is_batch_of_one_partition(const struct batch_request *b, const struct table *t)
+{
+    uint32_t first;
+
+    if (b->names_tables) {
+        return 0;
+    }
+    first = table_partition(t, placing_key(&b->ops[0].op));
+    for (uint32_t i = 1; i < b->count; i++) {
+        if (table_partition(t, placing_key(&b->ops[i].op)) != first) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
 /* All commands of a Redis database would have to wait for each intent, and a table that syncs later
  * could lose its part of a transaction. */
 static int answer_unsupported(struct batch_request *b)
@@ -112,7 +130,8 @@ static int answer_unsupported(struct batch_request *b)
         const struct table *t = map_table_by_name(loop_here(b->svc)->map, n->name);
         int is_of_redis = t->limits.is_database || t->limits.slot_ranges != 0;
 
-        if ((is_of_redis || t->limits.syncs_later) && !stays_together(b, t)) {
+        if ((is_of_redis || t->limits.syncs_later) && !stays_together(b, t) &&
+            !is_batch_of_one_partition(b, t)) {
             kvs_refuse(b->req, 501, "not_supported",
                        is_of_redis ? "table '%s' is a Redis database, so a transaction must stay "
                                      "within one of its slots"
