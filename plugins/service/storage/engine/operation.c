@@ -54,12 +54,13 @@ static int over_limits(const struct partition *p, const struct write_op *op, con
 {
     const struct table_limits *l = &p->conf.limits;
     uint64_t had = it == NULL ? 0 : item_key_bytes(it) + item_value_len(it);
-    uint64_t bytes = p->key_bytes + p->value_bytes - had + op->key.len + op->value.len;
+    uint64_t bytes =
+        p->key_bytes + p->value_bytes + p->intended_bytes - had + op->key.len + op->value.len;
 
     if (p->is_overdrawn || (l->evicts && p->parts_leaving > 0)) {
         return 0;
     }
-    return (l->max_items != 0 && it == NULL && p->item_count >= l->max_items) ||
+    return (l->max_items != 0 && it == NULL && p->item_count + p->intended_count >= l->max_items) ||
            (l->max_bytes != 0 && bytes > l->max_bytes && op->key.len + op->value.len > had);
 }
 

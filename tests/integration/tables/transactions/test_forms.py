@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Requests and responses of transactions on one server."""
 import json
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 from urllib.parse import quote
 
 import pytest
-from harness import until
+from harness import Server, SmallCluster, until
 
 COMMIT, READ = "/v1/transactions", "/v1/transactions/read"
 NOTE_KEY = b"\xff\xffkvs-note\x9d\x41\xe7\x1b\xc6\x8a" + b"i12345678"
@@ -74,6 +75,59 @@ def test_clients_cannot_write_notes(server):
     path = "/v1/tables/a/items/"
     assert server.ask("PUT", path + quote(NOTE_KEY, safe=""), 1)[0] == 400
     assert server.ask("PUT", path + quote(NOTE_KEY + b"9", safe=""), 1)[0] == 201
+
+
+@pytest.mark.parametrize("setting", [{"durability": "interval"}, {"slots": "on"}])
+def test_an_atomic_batch_may_use_any_keys_of_one_partition(
+    cluster: Callable[..., SmallCluster], setting: dict[str, str]
+) -> None:
+    def status_of(keys: list[str]) -> int:
+        puts = [{"op": "put", "key": key, "json": 1} for key in keys]
+        return server.ask("POST", "/v1/tables/t/batch?atomic=true", puts)[0]
+
+    server = start(cluster, "plugins.procedure.redis={}")
+    server.cluster.create("t", partitions=2, **setting)
+    cursor = server.must("GET", "/v1/tables/t/changes")["next"]
+    for key in "abcdefghijklmnopqrstuvwxyz":
+        server.must("PUT", f"/v1/tables/t/items/{key}", 0)
+    page = server.must("GET", f"/v1/tables/t/changes?after={cursor}")
+    first, second = (
+        [c["key"] for c in page["changes"] if c["partition"] == n] for n in (0, 1)
+    )
+    assert [status_of(keys) for keys in (first, second)] == [200, 200]
+    assert status_of(first + second) == 501
+
+
+def fill(server: Server, table: str, value: str) -> set[int]:
+    """Returns the statuses of many transactions at once, whose home is elsewhere."""
+
+    def status_of(n: int) -> int:
+        puts = [op("put", table, f"{n:02}-{i}", value=value) for i in range(5)]
+        return server.ask("POST", COMMIT, [op("put", "a", str(n), json=1), *puts])[0]
+
+    with ThreadPoolExecutor(30) as pool:
+        return set(pool.map(status_of, range(90)))
+
+
+@pytest.mark.parametrize("limit", [{"max_items": 10}, {"max_bytes": 10040}])
+def test_intents_count_against_the_limits_of_a_table(
+    server: Server, limit: dict[str, int]
+) -> None:
+    server.cluster.create("small", **limit)
+    assert fill(server, "small", "x" * 1000) == {200, 507}
+    assert len(values(server, "small")) == 10
+    for key in values(server, "small"):
+        server.must("DELETE", f"/v1/tables/small/items/{key}")
+    fill(server, "small", "x" * 1000)
+    assert len(values(server, "small")) == 10
+
+
+def test_a_cache_takes_writes_while_transactions_hold_all_its_items(
+    server: Server,
+) -> None:
+    server.cluster.create("cache", max_items=10, when_full="evict")
+    assert fill(server, "cache", "x") == {200}
+    until("it is within its limit", lambda: len(values(server, "cache")) <= 10)
 
 
 def test_transfers_keep_the_sum(server):

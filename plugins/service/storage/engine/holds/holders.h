@@ -99,6 +99,8 @@ enum note_kind { NOTE_INTENT = 'i', NOTE_DECISION = 'd' };
 struct intent {
     uint32_t home_id;  /* the first id of the home's table */
     uint64_t floor_ms; /* T13 */
+    /* What its records add to the partition, if that has a limit. */
+    uint32_t added_count, added_bytes;
     struct kvs_slice home_key, holds, records;
 };
 

@@ -4,8 +4,8 @@
  * unchanged. Each version of one has a holder; see holders.h.
  *
  *   key       NOTE_PREFIX, u8 kind, u64 attempt. The partition key is that of its items
- *   intent    u32 first id of the home's table, u64 floor, sized partition key of the home,
- *             sized holds, then its records
+ *   intent    u32 first id of the home's table, u64 floor, u32 items and u32 bytes that it adds,
+ *             sized partition key of the home, sized holds, then its records
  *   decision  sized idempotency key, u64 hash of the request, sized partition key of the home,
  *             u64 time, varint number of votes, sized votes, then the response
  *   vote      sized partition key, varints: epoch, offset, first id of the table, changes */
@@ -61,6 +61,8 @@ void intent_put(struct kvs_buf *b, const struct intent *intent)
 {
     kvs_buf_u32(b, intent->home_id);
     kvs_buf_u64(b, intent->floor_ms);
+    kvs_buf_u32(b, intent->added_count);
+    kvs_buf_u32(b, intent->added_bytes);
     kvs_buf_sized(b, intent->home_key);
     kvs_buf_sized(b, intent->holds);
     kvs_buf_append(b, intent->records.ptr, intent->records.len);
@@ -72,6 +74,8 @@ struct intent intent_of(const struct item *note)
     struct intent intent = {.home_id = kvs_read_u32(&in)};
 
     intent.floor_ms = kvs_read_u64(&in);
+    intent.added_count = kvs_read_u32(&in);
+    intent.added_bytes = kvs_read_u32(&in);
     intent.home_key = kvs_read_sized(&in);
     intent.holds = kvs_read_sized(&in);
     intent.records = in.rest;
@@ -189,6 +193,18 @@ int holds_meet(struct partition *p, const struct item *fresh)
     }
     h->note = fresh;
     return 0;
+}
+
+void note_count(struct partition *p, const struct item *note, int sign)
+{
+    uint64_t one = sign > 0 ? 1 : UINT64_MAX; /* UINT64_MAX acts as -1 */
+
+    if (note_of(note).kind == NOTE_INTENT) {
+        struct intent intent = intent_of(note);
+
+        p->intended_count += one * intent.added_count;
+        p->intended_bytes += one * intent.added_bytes;
+    }
 }
 
 void note_end(struct partition *p, const struct item *note)

@@ -55,18 +55,63 @@ static struct kvs_slice records_take(struct kvs_slice *records, const struct wri
     return kvs_slice(all.ptr, all.len - records->len);
 }
 
+static int records_add(struct partition *p, const struct draft *d, struct kvs_slice records,
+                       const struct origin *origin)
+{
+    int rc = 0;
+
+    while (rc == 0 && records.len > 0) {
+        struct record r;
+
+        rc = record_take(&records, &r);
+        r.origin = *origin;
+        rc = rc != 0 ? rc : draft_add(p, d, &r);
+    }
+    return rc;
+}
+
+static uint32_t growth(uint64_t before, uint64_t after)
+{
+    return after > before ? (uint32_t)(after - before) : 0;
+}
+
+/* Applying an intent cannot be refused, so it takes its room within the table's limits now. Its
+ * items are held, so a trial shows how much that will be. */
+static int intent_measure(struct partition *p, struct batch *b, struct intent *intent)
+{
+    const struct draft trial = {b, p->leo, b->buf.len, b->append.count};
+    uint64_t count = p->item_count, bytes = p->key_bytes + p->value_bytes;
+    int rc;
+
+    if (p->conf.limits.max_items == 0 && p->conf.limits.max_bytes == 0) {
+        return 0;
+    }
+    rc = records_add(p, &trial, intent->records, &(struct origin){0});
+    intent->added_count = growth(count, p->item_count);
+    intent->added_bytes = growth(bytes, p->key_bytes + p->value_bytes);
+    draft_undo(p, &trial);
+    return rc;
+}
+
 static int intent_write(struct partition *p, const struct draft *d, const struct preparation *prep,
                         const struct write_op *ops, uint32_t count, struct kvs_slice records)
 {
+    struct intent intent = {.home_id = prep->home_id,
+                            .floor_ms = partition_floor(p),
+                            .home_key = prep->home_key,
+                            .records = records};
     char room[NOTE_KEY_SIZE];
     struct kvs_buf holds, value;
-    int rc;
+    int rc = intent_measure(p, d->batch, &intent);
 
+    if (rc != 0) {
+        return rc;
+    }
     kvs_buf_init(&holds, p->host, &storage_other);
     kvs_buf_init(&value, p->host, &storage_batches);
     holds_put(&holds, ops, count);
-    intent_put(&value, &(struct intent){prep->home_id, partition_floor(p), prep->home_key,
-                                        kvs_buf_slice(&holds), records});
+    intent.holds = kvs_buf_slice(&holds);
+    intent_put(&value, &intent);
     rc = holds.failed || value.failed ? KVS_ENOMEM
                                       : draft_note(p, d, note_key(NOTE_INTENT, prep->attempt, room),
                                                    partition_key_of(ops), kvs_buf_slice(&value));
@@ -174,21 +219,6 @@ static int first_remember(struct partition *p, const struct draft *d,
     kvs_write_u32(&w, first.epoch);
     kvs_write_u64(&w, first.offset);
     return draft_remember(p, d, name, kvs_slice(room, sizeof room));
-}
-
-static int records_add(struct partition *p, const struct draft *d, struct kvs_slice records,
-                       const struct origin *origin)
-{
-    int rc = 0;
-
-    while (rc == 0 && records.len > 0) {
-        struct record r;
-
-        rc = record_take(&records, &r);
-        r.origin = *origin;
-        rc = rc != 0 ? rc : draft_add(p, d, &r);
-    }
-    return rc;
 }
 
 static struct item *intent_find(const struct partition *p, uint64_t attempt, const struct vote *v)

@@ -10,7 +10,7 @@
  * Room is made before a write, never in the middle of it, and a little more than it needs, so that
  * few writes have to begin a batch. The limits count what is left after the records so far, whether
  * or not they are committed. So a follower that stalls does not make the leader evict more. */
-#include "partition_private.h"
+#include "holds/holders.h"
 
 #define SPARE_MAX     64u    /* items that go beyond the need; about 1 % at most, also in bytes */
 #define VICTIMS_MAX   64u    /* chosen at a time */
@@ -42,6 +42,8 @@ static int is_crowded(const struct partition *p, struct need n)
     const struct table_limits *l = &p->conf.limits;
     uint64_t bytes = p->key_bytes + p->value_bytes;
 
+    n.items += p->intended_count;
+    n.bytes += p->intended_bytes;
     return (l->max_items != 0 &&
             staying(p, p->item_count, p->part_count) + n.items > l->max_items) ||
            (l->max_bytes != 0 && staying(p, bytes, p->part_bytes) + n.bytes > l->max_bytes) ||
@@ -254,6 +256,8 @@ void room_make(struct partition *p, struct write_batch *wb)
     if (need.bytes > 0 && is_crowded(p, need)) {
         spare_items(p, wb, 1);
         p->is_overdrawn = evict(p, need, EVICTIONS_MAX) >= EVICTIONS_MAX;
+        /* T7: what transactions hold or intend can only be evicted when they have ended. */
+        p->is_overdrawn |= holder_count(p, HOLDER_INTENT) > 0 && is_crowded(p, need);
         spare_items(p, wb, 0);
     }
 }
