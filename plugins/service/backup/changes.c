@@ -408,9 +408,10 @@ static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, st
         }
     }
     rc = verify_put(a, series_changes(&t->series, t->file_count, path),
-                    json_pack("{s:I, s:I, s:I, s:O, s:O}", "until", (json_int_t)until_ms, "history",
-                              (json_int_t)t->history, "bytes_before", (json_int_t)t->changes_bytes,
-                              "table", t->definition, "cursors", t->cursors),
+                    json_pack("{s:I, s:I, s:I, s:I, s:O, s:O}", "until", (json_int_t)until_ms, "at",
+                              (json_int_t)kvs_now_ms(a->host), "history", (json_int_t)t->history,
+                              "bytes_before", (json_int_t)t->changes_bytes, "table", t->definition,
+                              "cursors", t->cursors),
                     kvs_buf_slice(&a->changes), err);
     if (rc == 0) {
         t->changes_bytes += a->store->read_bytes;

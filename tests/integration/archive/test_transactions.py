@@ -3,16 +3,23 @@
 import json
 import shutil
 import threading
-import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from harness import WAIT_S, Server, until
-
-BACKUP = "plugins.service.backup."
-COMMIT = "/v1/transactions"
+from transfers import (
+    BACKUP,
+    COMMIT,
+    archived,
+    ctl,
+    now_ms,
+    puts,
+    restored,
+    transfer,
+    value_in,
+)
 
 
 @pytest.fixture
@@ -28,35 +35,12 @@ def server(cluster, archive):
     return c.any()
 
 
-def puts(value):
-    return [{"table": t, "op": "put", "key": "k", "json": value} for t in "ab"]
-
-
-def value_in(server, table):
-    return server.must("GET", f"/v1/tables/{table}/items/k")
-
-
-def ctl(server, *words):
-    status, text = server.ctl(*map(str, words))
-    assert status == 0, text
-    return text
-
-
 def commit(server, value):
     """Returns the change that the transaction has made in the table b."""
     cursor = server.must("GET", "/v1/tables/b/changes")["next"]
     server.must("POST", COMMIT, puts(value))
     (change,) = server.must("GET", "/v1/tables/b/changes?after=" + cursor)["changes"]
     return change
-
-
-def archived(server, moment):
-    def has_it():
-        archives = server.must("GET", "/v1/cluster/archives")["archives"]
-        tables = [t for a in archives for t in a["tables"] if t["name"] in ("a", "b")]
-        return sum(t.get("until", 0) > moment for t in tables) == 2
-
-    until("the archive has both tables", has_it)
 
 
 def copy_begun(server, table, query=""):
@@ -98,7 +82,7 @@ def test_a_snapshot_and_a_split_keep_the_time_of_the_last_transaction(server):
 
 def test_no_transaction_is_earlier_than_the_archive_was_promised(server):
     commit(server, 1)
-    clock = time.time_ns() // 1000000 + 3600000
+    clock = now_ms() + 3600000
     url = f"{server.url}/v1/tables/b/changes?clock={clock}"
     with urllib.request.urlopen(url, timeout=WAIT_S) as page:
         promised = int(page.headers["KVS-Complete-Before"])
@@ -113,7 +97,7 @@ def test_a_restore_takes_the_transactions_that_all_its_tables_have(
     archived(server, commit(server, 1)["written_at"])
     assert (archive / "kvs-archive").read_text() == "kvs-archive-3\n"
     server.must("PUT", "/v1/tables/b/items/plain", 0)  # so its last file is later, too
-    archived(server, time.time_ns() // 1000000)
+    archived(server, now_ms())
     server.stop()
     (series,) = archive.glob("tables/b.*")
     cut = tmp_path / "cut"
@@ -132,6 +116,64 @@ def test_a_restore_takes_the_transactions_that_all_its_tables_have(
     said = ctl(server, "restore", cut, "a=a3", "b=b3")
     assert "a is restored without its last 1 change" in said
     assert [value_in(server, t) for t in ("a3", "b3")] == [1, 1]
+
+
+@pytest.mark.parametrize("is_linked", [False, True])
+def test_a_table_whose_archive_ends_early_limits_only_those_that_it_is_linked_with(
+    server: Server, archive: Path, tmp_path: Path, is_linked: bool
+) -> None:
+    for table in "cde":
+        server.cluster.create(table)
+    archived(server, 0, "abcde")
+    server.must("POST", COMMIT, puts(0, "abcde"))
+    archived(server, commit(server, 0)["written_at"], "abcde")
+    server.must("PUT", "/v1/tables/e/items/plain", 0)  # so its last file is later, too
+    archived(server, now_ms(), "abcde")
+    (series,) = archive.glob("tables/e.*")
+    cut = tmp_path / "cut"
+    shutil.copytree(series, cut / "tables" / series.name)
+    archived(server, now_ms(), "abcde")
+
+    if is_linked:
+        transfer(server, "a", "e", 100)
+    transfer(server, "a", "b", 10)
+    transfer(server, "c", "d", 1)
+    server.must(
+        "POST", COMMIT, [{"table": "c", "op": "add", "key": k, "by": -1} for k in "jk"]
+    )
+    archived(server, now_ms(), "abcde")
+    for table in "abcd":
+        server.must("PUT", f"/v1/tables/{table}/items/plain", 0)
+    archived(server, now_ms(), "abcde")
+    server.stop()
+    others = shutil.ignore_patterns(series.name, "clusters", ".incoming")
+    shutil.copytree(archive, cut, ignore=others, dirs_exist_ok=True)
+    server.start()
+    server.cluster.wait_level()
+    a_and_b = [0, 0] if is_linked else [-10, 10]
+    assert restored(server, cut, "abcde") == [*a_and_b, -2, 1, 0]
+    assert keys_in(server, "rc") == ["j", "k", "plain"]
+
+
+def test_a_moment_soon_after_a_restart_has_the_writes_before_it(
+    server: Server, archive: Path
+) -> None:
+    server.cluster.create("c")
+    archived(server, 0, "abc")
+    server.stop()
+    server.start()
+    transfer(server, "c", "a", 100)  # only the next one shows that this has happened
+    transfer(server, "a", "b", 10)
+    server.must(
+        "POST", COMMIT, [{"table": "b", "op": "add", "key": k, "by": 1} for k in "jk"]
+    )
+    server.must("PUT", "/v1/tables/b/items/plain", 0)
+    moment = now_ms()
+    archived(server, moment, "abc")
+    transfer(server, "a", "b", 1000)
+    archived(server, now_ms(), "abc")
+    assert restored(server, archive, "abc", "--at", moment) == [90, 11, -100]
+    assert keys_in(server, "rb") == ["j", "k", "plain"]
 
 
 def test_a_copy_is_refused_if_a_transaction_has_followed_its_pause(server):

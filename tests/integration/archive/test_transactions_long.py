@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: MIT
-"""A transaction whose deciding partition is lost: the status, and the deletion (T16)."""
+"""Transactions whose deciding partition is lost (T16), or whose time is wrong (T14)."""
 import signal
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
-from harness import until
+import pytest
+from harness import Server, SmallCluster, until
+from transfers import BACKUP, COMMIT, archived, ctl, now_ms, puts, restored, transfer
 
 
 def test_a_lost_home_is_reported_and_needs_force(cluster):
@@ -36,3 +40,38 @@ def test_a_lost_home_is_reported_and_needs_force(cluster):
     assert status == 0, said
     assert held.must("GET", "/v1/tables/held/items/k") == 1
     until("the status forgets it", lambda: stuck not in held.reasons())
+
+
+@pytest.mark.parametrize("sequel", ["transaction", "backup"])
+def test_a_restore_takes_a_transaction_that_a_wrong_clock_has_dated(
+    cluster: Callable[..., SmallCluster], tmp_path: Path, sequel: str
+) -> None:
+    def table_on(server: Server) -> str:
+        while True:
+            c.create(name := next(names), replication_factor=1)
+            if c.leader(name) is server:
+                return name
+
+    archive = tmp_path / "archive"
+    c = cluster(2)  # so there is no majority that corrects the clock
+    right, wrong = c.servers
+    right.settings = [f"{BACKUP}to={archive}", BACKUP + "changes_every=20ms"]
+    wrong.shift_clock(0)
+    c.__enter__()
+    names = iter("abcdefghijkl")
+    x, y, z = tables = "".join(map(table_on, (right, right, wrong)))
+    archived(right, 0, tables)
+    right.must("POST", COMMIT, puts(0, tables))
+    wrong.shift_clock(3600)
+    transfer(right, x, z, 10)
+    wrong.shift_clock(0)
+    if sequel == "transaction":
+        transfer(right, x, y, 1)
+    else:
+        archived(right, now_ms(), tables)
+        ctl(right, "archive", "backup", x)
+    archived(right, now_ms() + 4000, tables)  # beyond the lead of an election
+    moment = now_ms()
+    archived(right, moment, tables)
+    expected = [-11, 1, 10] if sequel == "transaction" else [-10, 0, 10]
+    assert restored(right, archive, tables, "--at", moment) == expected

@@ -48,6 +48,13 @@ class Server(Process):
         self.env = {"LD_PRELOAD": self.cluster.build + "/tests/shim.so"}
         self.env |= {"ASAN_OPTIONS": "verify_asan_link_order=0"} | variables
 
+    def shift_clock(self, seconds: int) -> None:
+        """Sets how far its clock is ahead. The first call must precede the start."""
+        path = self.data + ".shim"
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT), "w") as file:  # it is mapped
+            file.write(f"--000000{seconds:+012}-")
+        self.shim(KVS_SHIM=path)
+
     def start(self, *more: str) -> None:
         c = self.cluster
         self.config = c.source + "/etc/standalone.yaml"  # a test may change the source

@@ -338,8 +338,10 @@ void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
         put_number(b, ",\"written_at\":", c->written_at_ms);
     }
     if (c->transaction != 0) {
-        kvs_buf_printf(b, ",\"transaction\":{\"id\":\"%016" PRIx64 "\",\"changes\":%" PRIu32 "}",
-                       c->transaction, c->change_count);
+        kvs_buf_printf(b,
+                       ",\"transaction\":{\"id\":\"%016" PRIx64 "\",\"changes\":%" PRIu32
+                       ",\"tables\":\"%" PRIx64 "\"}",
+                       c->transaction, c->change_count, c->tables);
     }
     kvs_buf_append_str(b, "}");
 }

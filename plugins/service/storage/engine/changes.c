@@ -88,6 +88,7 @@ static void take_record(const struct change_reader *r, uint32_t kind, const stru
                                          .expires_at_ms = one->expires_at_ms,
                                          .written_at_ms = written_at_ms,
                                          .transaction = one->origin.id,
+                                         .tables = one->origin.tables,
                                          .change_count = one->origin.change_count});
 }
 

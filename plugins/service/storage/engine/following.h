@@ -18,8 +18,8 @@ struct log_change {
     struct kvs_slice value, content_type, indexes;
     uint64_t expires_at_ms; /* for PUT, COPY and TOUCH; 0: never */
     uint64_t written_at_ms; /* 0 for COPY */
-    /* T12: its transaction, and the number of changes that this has in the table; or 0. */
-    uint64_t transaction;
+    /* T12: the id of its transaction, with the rest of the origin; or 0. */
+    uint64_t transaction, tables;
     uint32_t change_count;
 };
 

@@ -281,8 +281,9 @@ static int put_traces(const struct partition *p, struct kvs_buf *b, size_t len_m
  * that were read. */
 static void put_latest_transaction(struct partition *p, struct kvs_buf *b)
 {
-    const struct record r = {.kind = RECORD_NOOP,
-                             .origin.time_ms = partition_latest_transaction(p)};
+    const struct record r = {
+        .kind = RECORD_NOOP,
+        .origin = {.time_ms = partition_latest_transaction(p), .tables = UINT64_MAX}};
 
     if (r.origin.time_ms != 0) {
         put_version(b, 0, 0);

@@ -38,8 +38,11 @@ void times_lead(struct partition *p)
 
 void times_note(struct partition *p, const struct origin *origin)
 {
-    if (KVS_UNLIKELY(origin->time_ms != 0)) {
-        raise_to(&p->times.floor_ms, origin->time_ms);
+    if (KVS_LIKELY(origin->time_ms == 0)) {
+        return;
+    }
+    raise_to(&p->times.floor_ms, origin->time_ms);
+    if (origin_is_shared(origin)) {
         raise_to(&p->times.latest_ms, origin->time_ms);
     }
 }

@@ -123,6 +123,7 @@ static uint32_t shipment_send(struct delivery *d, const struct table *t, uint32_
                   &(struct step_head){STEP_APPLY, address_of(t, partition), d->attempt, 0, 0});
     b = &sh->message.body;
     kvs_buf_u64(b, d->decision.time_ms);
+    kvs_buf_u64(b, d->decision.tables);
     kvs_buf_u8(b, d->decision.name.key.ptr != NULL);
     do {
         vote_put(b, &d->votes[end++]);

@@ -3,6 +3,7 @@
  * What the leader of the first item's partition does for a transaction that writes: it looks for
  * earlier attempts, executes its own operations, and decides (T3); see transactions.h. */
 #include "api/transactions/transactions.h"
+#include "table_sets.h"
 #include "transaction.h"
 
 /* NULL if this replica no longer has it on this loop, under the same name. */
@@ -243,8 +244,33 @@ static uint32_t change_count_of(const struct attempt *a, uint32_t table_id, uint
     return count;
 }
 
+static uint64_t tables_changed(const struct attempt *a, uint32_t at_home)
+{
+    uint64_t tables = at_home > 0 ? table_set_of(a->home->to.first_id) : 0;
+
+    for (uint32_t i = 0; i < a->vote_count; i++) {
+        tables |= a->votes[i].change_count > 0 ? table_set_of(a->votes[i].table_id) : 0;
+    }
+    return tables;
+}
+
+/* T12. Within one partition, the order of the log is enough for a restore, so the clock will do. */
+static struct origin origin_of(const struct attempt *a, struct partition *p, uint32_t at_home,
+                               uint64_t now_ms)
+{
+    struct origin origin = {now_ms, a->id, change_count_of(a, a->home->to.first_id, at_home), 0};
+
+    if (a->party_count > 1) {
+        uint64_t floor_ms = partition_floor(p);
+
+        origin.time_ms = a->floor_ms > floor_ms ? a->floor_ms : floor_ms;
+        origin.tables = tables_changed(a, at_home);
+    }
+    return origin;
+}
+
 static int decision_write(struct coordinator *c, struct partition *p, const struct draft *d,
-                          uint64_t time_ms)
+                          const struct origin *origin)
 {
     const struct attempt *a = &c->attempt;
     struct storage *s = c->route.svc;
@@ -266,8 +292,9 @@ static int decision_write(struct coordinator *c, struct partition *p, const stru
     if (c->name.key.ptr != NULL) {
         response_abridge(s, kvs_buf_slice(&c->outcome), &abridged);
     }
-    decision_put(&c->decision, &(struct decision){c->name, time_ms, a->vote_count,
-                                                  kvs_buf_slice(&votes), kvs_buf_slice(&abridged)});
+    decision_put(&c->decision,
+                 &(struct decision){c->name, origin->time_ms, origin->tables, a->vote_count,
+                                    kvs_buf_slice(&votes), kvs_buf_slice(&abridged)});
     c->decided = a->id;
     rc = votes.failed || abridged.failed || c->decision.failed
              ? KVS_ENOMEM
@@ -281,7 +308,7 @@ static int decision_write(struct coordinator *c, struct partition *p, const stru
 static int draft_complete(struct coordinator *c, struct partition *p, const struct draft *d)
 {
     const struct attempt *a = &c->attempt;
-    struct origin origin = {.time_ms = partition_floor(p), .id = a->id};
+    struct origin origin = {0};
     int rc = 0;
 
     results_join(c, &c->outcome);
@@ -289,11 +316,10 @@ static int draft_complete(struct coordinator *c, struct partition *p, const stru
         return KVS_ENOMEM;
     }
     if (c->is_dated) {
-        origin.time_ms = a->floor_ms > origin.time_ms ? a->floor_ms : origin.time_ms;
-        origin.change_count = change_count_of(a, a->home->to.first_id, draft_count(p, d));
+        origin = origin_of(a, p, draft_count(p, d), kvs_now_ms(c->route.svc->host));
         rc = draft_date(p, d, &origin);
     }
-    return rc == 0 && a->party_count > 1 ? decision_write(c, p, d, origin.time_ms) : rc;
+    return rc == 0 && a->party_count > 1 ? decision_write(c, p, d, &origin) : rc;
 }
 
 static void results_keep(struct coordinator *c, struct execution *x)

@@ -241,9 +241,11 @@ static void step_apply(struct step *st, struct partition *p)
 {
     struct kvs_reader *in = &st->in;
     struct origin origin = {.time_ms = kvs_read_u64(in), .id = st->head.attempt};
-    uint32_t remembers = kvs_read_u8(in);
+    uint32_t remembers;
     int rc = 0;
 
+    origin.tables = kvs_read_u64(in);
+    remembers = kvs_read_u8(in);
     reply_begin(st, REPLY_DONE);
     while (rc == 0 && in->rest.len > 0) {
         struct vote vote = vote_take(in);

@@ -31,7 +31,7 @@ extern const struct kvs_mem_tag transaction_memory;
  *   PREPARE  u32 first id of the home's table, sized partition key of the home, varint number of
  *            the first intent, operations
  *   READ     operations. Its attempt is 0 if no VERIFY follows
- *   APPLY    u64 time, u8 whether to remember the versions, votes
+ *   APPLY    u64 time, u64 tables, u8 whether to remember the versions, votes
  *
  * A reply begins with a u8 enum reply. After REPLY_DONE follow:
  *

@@ -7,7 +7,7 @@
  *   intent    u32 first id of the home's table, u64 floor, u32 items and u32 bytes that it adds,
  *             sized partition key of the home, sized holds, then its records
  *   decision  sized idempotency key, u64 hash of the request, sized partition key of the home,
- *             u64 time, varint number of votes, sized votes, then the response
+ *             u64 time, u64 tables, varint number of votes, sized votes, then the response
  *   vote      sized partition key, varints: epoch, offset, first id of the table, changes */
 #include "holds/holders.h"
 
@@ -111,6 +111,7 @@ void decision_put(struct kvs_buf *b, const struct decision *d)
     kvs_buf_u64(b, d->name.hash);
     kvs_buf_sized(b, d->name.home_key);
     kvs_buf_u64(b, d->time_ms);
+    kvs_buf_u64(b, d->tables);
     kvs_buf_varint(b, d->vote_count);
     kvs_buf_sized(b, d->votes);
     kvs_buf_append(b, d->response.ptr, d->response.len);
@@ -125,6 +126,7 @@ int decision_read(struct kvs_slice value, struct decision *ret_d)
     ret_d->name.hash = kvs_read_u64(&in);
     ret_d->name.home_key = kvs_read_sized(&in);
     ret_d->time_ms = kvs_read_u64(&in);
+    ret_d->tables = kvs_read_u64(&in);
     ret_d->vote_count = (uint32_t)kvs_read_varint(&in);
     ret_d->votes = kvs_read_sized(&in);
     ret_d->response = in.rest;

@@ -112,7 +112,7 @@ int partition_is_unchanged(struct partition *p, uint64_t read);
 /* The value of a decision. */
 struct decision {
     struct request_name name;
-    uint64_t time_ms;
+    uint64_t time_ms, tables; /* as in its origin */
     uint32_t vote_count;
     struct kvs_slice votes;    /* as vote_put writes them */
     struct kvs_slice response; /* which lacks the versions that the intents will get */

@@ -5,8 +5,8 @@
  *   varint  length of the rest
  *   u8      kind
  *   u8      flags
- *           [u64 time, u64 id, varint changes]: the origin of a PUT, DELETE or TOUCH. From feature
- *           level 11
+ *           [u64 time, u64 id, varint changes, varint tables]: the origin of a PUT, DELETE or
+ *           TOUCH. From feature level 11
  *   PUT     varint, key; [varint, partition key]; [varint, content type]; [u64 expiry];
  *           [varint, explicit secondary keys]; varint, value
  *   DELETE  varint, key; [varint, partition key]
@@ -55,7 +55,14 @@ struct origin {
     uint64_t time_ms; /* 0: there is none */
     uint64_t id;
     uint32_t change_count; /* in this table */
+    uint64_t tables;       /* those that it changes (table_sets.h); 0: it is within one partition */
 };
+
+/* Whether other partitions may have parts of its transaction. */
+static inline int origin_is_shared(const struct origin *origin)
+{
+    return origin->tables != 0;
+}
 
 struct record {
     uint32_t kind;
