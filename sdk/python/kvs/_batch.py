@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Batches.
 
-The operations are split by partition, and the parts are sent in parallel. Operations on
+The operations are split by server, and the parts are sent in parallel. Operations on
 the same partition take effect in order: if they do not fit into one request, the next
 request is sent after the previous one has succeeded."""
 
@@ -9,7 +9,17 @@ from __future__ import annotations
 
 import functools
 import time
-from typing import TYPE_CHECKING, Any, Dict, Iterator, List, Mapping, Optional, TypeVar
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Dict,
+    Hashable,
+    Iterator,
+    List,
+    Mapping,
+    Optional,
+    TypeVar,
+)
 
 from . import _errors
 from ._documents import Patch, encode_patch
@@ -19,7 +29,8 @@ from ._operation import Operation
 from ._pool import is_from_signal_handler
 from ._reply import Reply
 from ._request import Request, table_path
-from ._values import Duration, Key, encode, parse_response, ttl_text
+from ._response import parse_results
+from ._values import Duration, Key, encode, ttl_text
 
 if TYPE_CHECKING:
     from .asyncio import Table
@@ -59,7 +70,8 @@ class Batch:
         return len(self.operations)
 
     def _append(self: B, operation: Operation) -> B:
-        self.table._place(operation)
+        if self.table._partition_key is not None:
+            self.table._place(operation)
         operation.number = len(self.operations)
         self.operations.append(operation)
         return self
@@ -273,6 +285,8 @@ class _BatchRun:
     async def execute(self, operations: List[Operation]) -> Optional[Error]:
         """Sets the results. If an atomic batch fails, returns the cause."""
         session = self._table.calls.current()
+        if self._key is not None and all(one.only_reads for one in operations):
+            self._key = None  # there is nothing to repeat
         try:
             layout = await self._choose_layout(operations)
         except Error as error:
@@ -281,10 +295,7 @@ class _BatchRun:
                 operation.result = error
             return None
         began = time.monotonic()
-        parts: Dict[Optional[int], List[Operation]] = {}
-        for operation in operations:
-            partition = layout.root(operation.routing_key) if layout else None
-            parts.setdefault(partition, []).append(operation)
+        parts = self._divide(operations, layout)
         chains = [self._make_requests(*part) for part in parts.items()]
         self._deadline += time.monotonic() - began
         try:
@@ -295,6 +306,19 @@ class _BatchRun:
             for request in self._requests:
                 request.abandon()  # other threads continue if this one is interrupted
         return self._requests[0].cause() if self._atomic else None
+
+    def _divide(
+        self, operations: List[Operation], layout: Optional[TableLayout]
+    ) -> Dict[Hashable, List[Operation]]:
+        """A repetition must have the same requests, even if leaders have moved. So a
+        batch with a key is divided by partition."""
+        if layout is None or (self._key is None and layout.only_leader is not None):
+            return {None: operations}
+        part_of = layout.destination if self._key is None else layout.root
+        parts: Dict[Hashable, List[Operation]] = {}
+        for operation in operations:
+            parts.setdefault(part_of(operation.routing_key), []).append(operation)
+        return parts
 
     async def _choose_layout(
         self, operations: List[Operation]
@@ -307,7 +331,7 @@ class _BatchRun:
         await session.load_map(self._deadline, self._table.timeout)
         layout = session.map.tables.get(self._table.name)
         can_divide = layout is not None and layout.can_hash
-        if self._key is None or all(one.only_reads for one in operations):
+        if self._key is None:
             return layout
         if await self._record_form(can_divide):
             return layout
@@ -333,7 +357,7 @@ class _BatchRun:
         return True
 
     def _make_requests(
-        self, partition: Optional[int], part: List[Operation]
+        self, partition: Hashable, part: List[Operation]
     ) -> List[BatchRequest]:
         requests = []
         for number, some in enumerate([part] if self._atomic else _split_by_size(part)):
@@ -398,7 +422,8 @@ class BatchRequest:
             "POST",
             path,
             routing_key=operations[0].routing_key,
-            body=b"".join(operation.line for operation in operations),
+            body=b"".join([operation.line for operation in operations]),
+            lean=True,
             content_type="application/x-ndjson",
             keyed=True,
             key=key,
@@ -468,17 +493,14 @@ class BatchRequest:
         return [] if is_stuck else unread[::-1]
 
     def _parse(self, reply: Reply) -> Optional[Reply]:
-        lines = parse_response(b"[" + b",".join(reply.body.splitlines()) + b"]")
-        if len(lines) != len(self._operations):
-            raise ValueError(
-                f"{len(lines)} results for {len(self._operations)} operations"
-            )
+        lines = parse_results(reply, len(self._operations))
         for index, (operation, line) in enumerate(zip(self._operations, lines)):
             if index in self._successes:
                 continue  # whatever happens to a retry, it was applied
             if line["status"] < 400:
                 self._successes[index] = operation.parse_success(line)
-                self._failures.pop(index, None)
+                if self._failures:
+                    self._failures.pop(index, None)
                 continue
             failure = Reply.from_failed_line(line, reply)
             if earlier := self._failures.get(index):
@@ -514,13 +536,10 @@ class BatchRequest:
 
 def _split_by_size(operations: List[Operation]) -> Iterator[List[Operation]]:
     """Splits operations into parts that fit into one request."""
-    part: List[Operation] = []
-    size = 0
-    for operation in operations:
-        size += len(operation.line)
-        if part and (size > BYTES_MAX or len(part) == OPERATIONS_MAX):
-            yield part
-            part = []
-            size = len(operation.line)
-        part.append(operation)
-    yield part
+    begin = size = 0
+    for end, length in enumerate([len(operation.line) for operation in operations]):
+        size += length
+        if end > begin and (size > BYTES_MAX or end - begin == OPERATIONS_MAX):
+            yield operations[begin:end]
+            begin, size = end, length
+    yield operations[begin:]

@@ -25,7 +25,8 @@ from ._errors import Error, InvalidRequest
 from ._operation import Operation
 from ._reply import Reply
 from ._request import Request
-from ._values import Duration, Item, Key, parse_response
+from ._response import parse_results
+from ._values import Duration, Item, Key
 
 if TYPE_CHECKING:
     from . import Table as BlockingTable
@@ -269,9 +270,7 @@ async def send(
         parameters["acks"] = writes[0].table.acks
 
     def parse(reply: Reply) -> None:
-        lines = parse_response(b"[" + b",".join(reply.body.splitlines()) + b"]")
-        if len(lines) != len(steps):
-            raise ValueError(f"{len(lines)} results for {len(steps)} operations")
+        lines = parse_results(reply, len(steps))
         reply.value = [_result(step, line, reply) for step, line in zip(steps, lines)]
 
     request = Request(

@@ -29,7 +29,7 @@ class ResponseReader:
     def __init__(self, receive: Callable[[], Awaitable[bytes]], limit: int) -> None:
         self._receive = receive
         self._limit = limit
-        self._buffer = bytearray()
+        self._buffer = b""
         self.reusable = False
 
     async def read(self, is_head: bool) -> Reply:
@@ -55,30 +55,33 @@ class ResponseReader:
         self.reusable = keeps and not self._buffer
         return Reply.from_response(status, headers, body)
 
-    async def _fill(self) -> None:
+    async def _receive_more(self) -> bytes:
         data = await self._receive()
         if not data:
             raise ProtocolError(
                 "the connection was closed before the response was complete"
             )
-        self._buffer += data
+        return data
 
     async def _read_until(self, end: bytes = b"\r\n") -> str:
         while (size := self._buffer.find(end)) < 0:
             if len(self._buffer) > HEAD_SIZE_MAX:
                 raise ProtocolError("the response header is too long")
-            await self._fill()
+            self._buffer += await self._receive_more()
         text = self._buffer[:size].decode("latin-1")
-        del self._buffer[: size + len(end)]
+        self._buffer = self._buffer[size + len(end) :]
         return text
 
     async def _read_exactly(self, size: int) -> bytes:
         if size > self._limit:
             raise ResponseTooLarge("the response is larger than max_answer")
-        while len(self._buffer) < size:
-            await self._fill()
-        data = bytes(self._buffer[:size])
-        del self._buffer[:size]
+        # A buffer that grows would copy a large body several times.
+        pieces, missing = [self._buffer], size - len(self._buffer)
+        while missing > 0:
+            pieces.append(await self._receive_more())
+            missing -= len(pieces[-1])
+        data = b"".join(pieces)
+        data, self._buffer = data[:size], data[size:]
         self._limit -= size
         return data
 
@@ -92,9 +95,11 @@ class ResponseReader:
         return b"".join(chunks)
 
     async def _read_rest(self) -> bytes:
-        while len(self._buffer) <= self._limit and (data := await self._receive()):
-            self._buffer += data
-        return await self._read_exactly(len(self._buffer))
+        rest = bytearray(self._buffer)
+        while len(rest) <= self._limit and (data := await self._receive()):
+            rest += data
+        self._buffer = bytes(rest)
+        return await self._read_exactly(len(rest))
 
 
 def _is_chunked(headers: Dict[str, str]) -> bool:

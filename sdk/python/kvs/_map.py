@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import contextlib
 import random
-from typing import Any, Dict, List, Optional, Sequence, Tuple
+from typing import Any, Dict, Hashable, List, Optional, Sequence, Tuple
 
 from . import _hashing
 from ._errors import InvalidRequest
@@ -26,6 +26,8 @@ class TableLayout:
         self.ttl_ms = int(table.get("ttl_ms", 0))
         self.evicts = table.get("when_full") == "evict"
         self.leaders: List[Optional[Server]] = [None] * self.count
+        # Set if all partitions have the same leader, which saves hashing.
+        self.only_leader: Optional[Server] = None
         is_jump = how.get("algorithm") == "jump-xxh3-64"
         self.can_hash = is_jump and how.get("version") in (1, 2)
 
@@ -34,6 +36,11 @@ class TableLayout:
         if routing_key is None or not self.can_hash:
             return None
         return _hashing.partition(routing_key, self.seed, self.roots, self.each)
+
+    def destination(self, routing_key: bytes) -> Hashable:
+        """Returns the leader for a key, or else what `partition` returns."""
+        partition = self.partition(routing_key)
+        return partition if partition is None else self.leaders[partition] or partition
 
     def root(self, routing_key: Optional[bytes]) -> Optional[int]:
         """The same for the partition that it had before the first split."""
@@ -92,6 +99,9 @@ class ClusterMap:
         layouts = {table["id"]: TableLayout(table) for table in document["tables"]}
         for one in document["partitions"]:
             layouts[one["table"]].leaders[one["partition"]] = by_id.get(one["leader"])
+        for layout in layouts.values():
+            if len(set(layout.leaders)) == 1:
+                layout.only_leader = layout.leaders[0]
         storage = {by_id[one["id"]] for one in nodes}
         metadata = {by_id[one["id"]] for one in members}
         fenced = {by_id[one["id"]] for one in nodes if one.get("state") == "fenced"}
@@ -106,8 +116,10 @@ class ClusterMap:
 
     def leader(self, table: str, routing_key: Optional[bytes]) -> Optional[Server]:
         layout = self.tables.get(table)
-        if layout is None:
+        if layout is None or routing_key is None:
             return None
+        if layout.only_leader is not None:
+            return layout.only_leader
         partition = layout.partition(routing_key)
         return None if partition is None else layout.leaders[partition]
 

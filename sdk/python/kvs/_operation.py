@@ -3,12 +3,22 @@
 
 from __future__ import annotations
 
+import base64
 from typing import Any, Callable, Dict, Optional, Tuple
 
 from . import _errors
 from ._documents import PATCH_TYPES, check_text
 from ._reply import Reply
-from ._values import Item, Key, key_bytes, key_text, put_base64, put_bytes, to_json
+from ._values import (
+    Item,
+    Key,
+    base64_member,
+    bytes_member,
+    key_bytes,
+    key_text,
+    quoted,
+    to_json,
+)
 
 _LINE_MAX = 16 << 20  # servers refuse a larger batch
 
@@ -38,8 +48,9 @@ class Operation:
             None if partition_key is None else key_bytes(partition_key, "partition key")
         )
         self.members = members
-        for name in ("where", "select"):
-            check_text(name, members.get(name))
+        if members.get("where") is not None or members.get("select") is not None:
+            for name in ("where", "select"):
+                check_text(name, members.get(name))
 
     def __str__(self) -> str:
         number = f" #{self.number}" if self.number else ""
@@ -70,46 +81,60 @@ class Operation:
     @property
     def line(self) -> bytes:
         if not self._line:
-            self._line = self._encode(put_bytes)
+            self._line = self._encode(bytes_member)
             # A zero takes six bytes as text, so a bitmap may fit only in base64.
             if len(self._line) > _LINE_MAX:
-                self._line = self._encode(put_base64)
+                self._line = self._encode(base64_member)
         return self._line
 
-    def _encode(self, put: Callable[[Dict[str, Any], str, bytes], None]) -> bytes:
-        line: Dict[str, Any] = {"op": self.kind}
-        members = dict(self.members, key=self.key, partition_key=self.partition_key)
-        for name, value in members.items():
+    def _encode(self, member_of: Callable[[str, bytes], str]) -> bytes:
+        """The bytes must not change: a newer client may repeat a batch."""
+        text = '{"op":"' + self.kind + '"'
+        for name, value in self.members.items():
+            if value is None:
+                continue
             if isinstance(value, bytes):
-                put(line, name, value)
-            elif value is not None:
-                line[name] = value
-        text = to_json(line)
+                text += member_of(name, value)
+            elif isinstance(value, str):
+                text += f',"{name}":{quoted(value)}'
+            else:
+                text += f',"{name}":{to_json(value)}'
+        text += member_of("key", self.key)
+        if self.partition_key is not None:
+            text += member_of("partition_key", self.partition_key)
         if self.patch is not None:
-            text = f'{text[:-1]},"{self.patch[0]}":{self.patch[1]}}}'
-        return text.encode() + b"\n"
+            text += f',"{self.patch[0]}":{self.patch[1]}'
+        return (text + "}\n").encode()
 
     def item_in(self, reply: Reply) -> Item:
         """Returns the item in the response to a get or patch that was sent alone."""
-        members = {
+        row: Dict[str, Any] = {
             "version": reply.version,
             "content_type": reply.headers.get("content-type"),
             "expires_at": int(reply.headers.get("kvs-expires-at", 0)),
         }
-        return self._item(members, None if reply.status == 204 else reply.body)
+        if reply.status != 204:
+            row["data"] = reply.body
+        return self.item_of(row)
 
-    def _item(self, members: Dict[str, Any], data: Optional[bytes] = None) -> Item:
-        key, partition_key = key_text(self.key), key_text(self.routing_key)
-        return Item(dict(members, key=key, partition_key=partition_key), data)
+    def item_of(self, row: Dict[str, Any]) -> Item:
+        """Adds the keys of this operation to a row, and returns its item."""
+        if self.key.isascii():
+            row["key"] = self.key.decode()
+        else:
+            row["key_base64"] = base64.b64encode(self.key)
+        if self.partition_key is not None:
+            row["partition_key"] = key_text(self.partition_key)
+        return Item(row)
 
     def parse_success(self, line: Dict[str, Any]) -> Any:
         """Returns the result that a line of the response contains."""
         if self.kind == "put":
             return line["version"]
         if self.kind == "get":
-            return Item(line["item"])
+            return self.item_of(line) if "data" in line else Item(line["item"])
         if self.kind == "patch":
-            return self._item(line)
+            return self.item_of(line)
         if self.kind == "add":
             return int(line["value"])
         return True

@@ -11,8 +11,9 @@ from . import _errors, _indexes
 from ._documents import check_text
 from ._reply import Reply
 from ._request import Request, table_path
+from ._response import parse_page
 from ._selection import Parameters, parameters_of
-from ._values import Item, Key, key_bytes, parse_response
+from ._values import Item, Key, key_bytes
 
 if TYPE_CHECKING:
     from .asyncio import Table
@@ -61,6 +62,7 @@ class PageReader:
             "GET",
             table_path(table.name, self._rest, **parameters),
             routing_key=parameters.get("partition_key") or None,
+            lean="count" not in more,
             parse=_parse_count if "count" in more else _parse_items,
         )
         # Pages that make no progress share one timeout.
@@ -149,10 +151,8 @@ async def iterate(
 
 
 def _parse_items(reply: Reply) -> None:
-    page = parse_response(reply.body)
-    if not isinstance(page["items"], list):
-        raise TypeError("'items' is not a list")
-    reply.value = page, [Item(item) for item in page["items"]], 0
+    page, rows = parse_page(reply, "items")
+    reply.value = page, list(map(Item, rows)), 0
 
 
 def _parse_count(reply: Reply) -> None:

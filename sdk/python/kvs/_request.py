@@ -3,13 +3,13 @@
 
 from __future__ import annotations
 
-import json
 import re
 from typing import Any, Callable, Optional
 from urllib.parse import quote
 
 from ._errors import InvalidRequest
 from ._reply import Reply
+from ._response import LEAN
 
 # Seconds; limit of one long poll, so that a dead server is noticed.
 LONG_POLL_MAX = 30.0
@@ -36,6 +36,7 @@ class Request:
     keyed        send an Idempotency-Key: `key` if set, otherwise a new one
     repeatable   safe to send twice, with or without a key
     wait         for long polls: seconds that the server may wait, before the timeout
+    lean         ask for the lean form
     parse        reads a successful response, and raises ValueError and the like if it
                  is invalid. For a batch, may return the failure of an operation, which
                  then decides whether to retry
@@ -63,12 +64,13 @@ class Request:
         key: Optional[str] = None,
         repeatable: bool = False,
         wait: float = 0.0,
+        lean: bool = False,
         parse: Optional[Parser] = None,
     ) -> None:
         match = _ITEM_PATH.match(path)
         self.table = (match[2] or "") if match else None
         self.verb = verb
-        self.path = _avoid_dots(path)
+        self.path = _avoid_dots(path) if "." in path or "%" in path else path
         self.routing_key = routing_key
         self.body = body
         self.is_write = verb not in ("GET", "HEAD")
@@ -80,6 +82,8 @@ class Request:
         self.doubt = False
         self.map_version: Optional[int] = None
         self._headers = "" if body is None else f"Content-Length: {len(body)}\r\n"
+        if lean:
+            self._headers += f"Accept: {LEAN}\r\n"
         self.add_header("Content-Type", content_type)
         if key is not None:
             format_header("Idempotency-Key", key)
@@ -134,22 +138,10 @@ def format_header(name: str, value: str) -> str:
 def table_path(table: str, rest: str = "", **parameters: Any) -> str:
     """Returns a path below a table, with the parameters that are not None. A list
     repeats its parameter."""
-    query = "&".join(
-        f"{name}={quote(value, safe='')}"
-        for name, given in parameters.items()
-        if given is not None
-        for value in (given if isinstance(given, list) else [given])
-    )
-    return f"/v1/tables/{table}{rest}{'?' if query else ''}{query}"
-
-
-def page_parser(kind: Callable[[Any], Any], name: str) -> Parser:
-    """Returns a parser for pages: a list of this name, and the next cursor."""
-
-    def parse(reply: Reply) -> None:
-        page = json.loads(reply.body)
-        if not isinstance(page[name], list):
-            raise TypeError(f"'{name}' is not a list")
-        reply.value = [kind(element) for element in page[name]], page.get("next")
-
-    return parse
+    path, separator = f"/v1/tables/{table}{rest}", "?"
+    for name, given in parameters.items():
+        if given is not None:
+            for value in given if isinstance(given, list) else [given]:
+                path += f"{separator}{name}={quote(value, safe='')}"
+                separator = "&"
+    return path

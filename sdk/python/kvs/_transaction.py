@@ -26,7 +26,7 @@ from ._batch import Batch
 from ._commit import Name, Step, Writes, batch_in, gets_of, read, send
 from ._errors import Error
 from ._reply import REPEAT_ADVICE
-from ._values import Item, Key, key_text
+from ._values import Item, Key
 
 if TYPE_CHECKING:
     from ._commit import AnyTable
@@ -191,12 +191,7 @@ def _item_after(write: Step) -> Optional[Item]:
             "Get the item first, and put its new value"
         )
     data, content_type = operation.content
-    members = {
-        "key": key_text(operation.key),
-        "partition_key": key_text(operation.routing_key),
-        "content_type": content_type,
-    }
-    return Item(members, data)
+    return operation.item_of({"data": data, "content_type": content_type})
 
 
 async def run_function(

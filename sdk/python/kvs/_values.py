@@ -7,8 +7,7 @@ import base64
 import json
 import re
 from datetime import datetime, timedelta, timezone
-from functools import cached_property
-from typing import Any, Dict, Optional, Tuple, Union
+from typing import TYPE_CHECKING, Any, Callable, Dict, Optional, Tuple, Union
 
 from ._errors import InvalidRequest
 
@@ -25,9 +24,8 @@ _DURATION = re.compile(r"([0-9]+)(ms|s|m|h|d)")
 to_json = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, separators=(",", ":")
 ).encode
-# Within a string, quotes are escaped, so this finds only the names of members.
-_SELECTION_OR_INDEXES = re.compile(r'[{,]\s*"(json|indexes)"\s*:\s*')
-_read_value = json.JSONDecoder().raw_decode
+quoted = json.encoder.encode_basestring  # type: ignore[attr-defined]
+_scan = json.JSONDecoder().scan_once  # type: ignore[attr-defined]
 _LONG_KEY = "\udcff\x01\x01"  # see "Values" in protocol.md
 _LAST_MS = 253402300799_999  # end of the year 9999
 
@@ -55,6 +53,27 @@ def refuse_operators(value: Any) -> None:
             refuse_operators(part)
 
 
+if TYPE_CHECKING:
+    import functools
+
+    lazy = functools.cached_property
+else:
+
+    class lazy:
+        """Like functools.cached_property, which takes a lock before Python 3.12."""
+
+        def __init__(self, compute: Callable[[Any], Any]) -> None:
+            self._compute = compute
+            self._name = compute.__name__
+
+        def __get__(self, holder: Any, kind: Any = None) -> Any:
+            if holder is None:
+                return self
+            value = self._compute(holder)
+            setattr(holder, self._name, value)
+            return value
+
+
 class Item:
     """An item as read from a server.
 
@@ -67,40 +86,51 @@ class Item:
     indexes             its entries in secondary indexes; not set by `get`
     """
 
-    def __init__(self, o: Dict[str, Any], data: Optional[bytes] = None) -> None:
-        self.key = _text(o, "key", "")
-        self.partition_key = _text(o, "partition_key", self.key)
-        self.data = _bytes(o, "value") if data is None else data
-        self.content_type: str = o.get("content_type") or ""
-        if "json" in o:
-            self.data = o["json"].encode()  # see parse_response
-            self.content_type = JSON
-        self.version: str = o.get("version") or ""
-        self.indexes: Dict[str, Any] = o.get("indexes") or {}
-        self.expires_at = time_of(o.get("expires_at"))
+    def __init__(self, row: Dict[str, Any]) -> None:
+        """`row` is from _response.py. A member is converted when it is first used."""
+        self._row = row
 
-    @cached_property
+    @lazy
+    def key(self) -> str:
+        return _text(self._row, "key", "")
+
+    @lazy
+    def partition_key(self) -> str:
+        return _text(self._row, "partition_key", self.key)
+
+    @lazy
+    def data(self) -> Optional[bytes]:
+        row = self._row
+        if "data" in row:
+            return row["data"]  # type: ignore[no-any-return]
+        return _bytes(row, "json" if "json" in row else "value")
+
+    @lazy
+    def content_type(self) -> str:
+        return JSON if "json" in self._row else self._row.get("content_type") or ""
+
+    @lazy
+    def version(self) -> str:
+        return self._row.get("version") or ""
+
+    @lazy
+    def indexes(self) -> Dict[str, Any]:
+        return self._row.get("indexes") or {}
+
+    @lazy
+    def expires_at(self) -> Optional[datetime]:
+        return time_of(self._row.get("expires_at"))
+
+    @lazy
     def value(self) -> Any:
+        row = self._row
+        if "data" in row and "key" in row and row["content_type"] == JSON:
+            return from_json(row["data"])  # a key that is text is not a long one
         data = without_long_key(self)
         return None if data is None else decode(data, self.content_type)
 
     def __repr__(self) -> str:
         return f"Item({self.key!r}, {self.value!r}, version={self.version!r})"
-
-
-def parse_response(body: bytes) -> Any:
-    """Parses a response with items. Each member "json", which holds a selection,
-    becomes the text that the server has sent, so that numbers keep their digits."""
-    if b'"json"' not in body:
-        return json.loads(body)
-    text, pieces, at = body.decode(), [], 0
-    while match := _SELECTION_OR_INDEXES.search(text, at):
-        _, end = _read_value(text, match.end())
-        value = text[match.end() : end]
-        pieces.append(text[at : match.end()])
-        pieces.append(to_json(value) if match[1] == "json" else value)
-        at = end
-    return json.loads("".join(pieces) + text[at:])
 
 
 def without_long_key(item: Item) -> Optional[bytes]:
@@ -140,16 +170,16 @@ def _text(o: Dict[str, Any], name: str, otherwise: str) -> str:
     )
 
 
-def put_bytes(o: Dict[str, Any], name: str, data: bytes) -> None:
-    """Adds bytes to a JSON object: as text if they are UTF-8, or else as base64."""
+def bytes_member(name: str, data: bytes) -> str:
+    """Returns a member for JSON: text if the bytes are UTF-8, or else base64."""
     try:
-        o[name] = data.decode()
+        return f',"{name}":{quoted(data.decode())}'
     except UnicodeDecodeError:
-        put_base64(o, name, data)
+        return base64_member(name, data)
 
 
-def put_base64(o: Dict[str, Any], name: str, data: bytes) -> None:
-    o[name + "_base64"] = base64.b64encode(data).decode()
+def base64_member(name: str, data: bytes) -> str:
+    return f',"{name}_base64":"{base64.b64encode(data).decode()}"'
 
 
 def encode(value: Any, content_type: Optional[str]) -> Tuple[bytes, str]:
@@ -176,10 +206,22 @@ def value_kind(content_type: str) -> str:
     return "text" if media_type.startswith("text/") else "bytes"
 
 
+def from_json(data: bytes) -> Any:
+    """Like json.loads, but without its overhead for the usual text."""
+    try:
+        text = data.decode()
+        value, end = _scan(text, 0)
+        if end == len(text):
+            return value
+    except (StopIteration, UnicodeDecodeError):
+        pass
+    return json.loads(data)
+
+
 def decode(data: bytes, content_type: str) -> Any:
     kind = value_kind(content_type)
     if kind == "json":
-        return json.loads(data)
+        return from_json(data)
     try:
         return data.decode() if kind == "text" else data
     except UnicodeDecodeError:  # the content type is wrong
@@ -198,7 +240,7 @@ def text_bytes(text: str, what: str) -> bytes:
 
 def key_bytes(key: Key, what: str = "key") -> bytes:
     if isinstance(key, str):
-        data = text_bytes(key, what)
+        data = key.encode() if key.isascii() else text_bytes(key, what)
     elif isinstance(key, bytes):
         data = key
     else:

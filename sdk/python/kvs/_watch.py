@@ -4,12 +4,15 @@
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Any, Deque, Dict
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Deque, Dict, Optional
 from urllib.parse import quote
 
 from ._blocking import run
-from ._request import LONG_POLL_MAX, Request, page_parser
-from ._values import Item, time_of
+from ._reply import Reply
+from ._request import LONG_POLL_MAX, Request
+from ._response import parse_page
+from ._values import Item, lazy, time_of
 
 if TYPE_CHECKING:
     from .asyncio import Table
@@ -24,10 +27,13 @@ class Change(Item):
     written_at  a datetime in UTC; None for copies
     """
 
-    def __init__(self, o: Dict[str, Any]) -> None:
-        super().__init__(o)
-        self.kind: str = o["kind"]
-        self.written_at = time_of(o.get("written_at"))
+    def __init__(self, row: Dict[str, Any]) -> None:
+        self._row = row
+        self.kind: str = row["kind"]
+
+    @lazy
+    def written_at(self) -> Optional[datetime]:
+        return time_of(self._row.get("written_at"))
 
     def __repr__(self) -> str:
         return f"<{self.kind} {self.key!r}, version {self.version}>"
@@ -56,7 +62,9 @@ class Watch:
         return self
 
     def __next__(self) -> Change:
-        return run(self.__anext__())
+        while not self._page:
+            run(self.poll(LONG_POLL_MAX))
+        return self._take()
 
     def __aiter__(self) -> Watch:
         return self
@@ -64,6 +72,9 @@ class Watch:
     async def __anext__(self) -> Change:
         while not self._page:
             await self.poll(LONG_POLL_MAX)
+        return self._take()
+
+    def _take(self) -> Change:
         change = self._page.popleft()
         if not self._page:
             self.cursor = self._next_cursor
@@ -72,10 +83,16 @@ class Watch:
     async def poll(self, wait: float) -> None:
         """Fetches the next page. The server may wait up to `wait` seconds for it."""
         after = f"&after={quote(self.cursor, safe='')}" if self.cursor else ""
-        parse = page_parser(Change, "changes")
-        request = Request("GET", self._path + after, wait=wait, parse=parse)
+        request = Request(
+            "GET", self._path + after, wait=wait, lean=True, parse=_parse_changes
+        )
         reply = await self._table.calls.current().call(request, self._table.timeout)
         changes, self._next_cursor = reply.value
         self._page = deque(changes)
         if not changes:
             self.cursor = self._next_cursor
+
+
+def _parse_changes(reply: Reply) -> None:
+    page, rows = parse_page(reply, "changes")
+    reply.value = list(map(Change, rows)), page.get("next")
