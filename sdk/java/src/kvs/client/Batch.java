@@ -15,8 +15,8 @@ import kvs.client.Options.Name;
  * Any number of operations in one call. Those on the same partition take effect in order, the
  * others in any order. Not thread-safe.
  *
- * <p>The operations are split by partition, and the parts are sent in parallel. If those of one
- * partition do not fit into one request, the next request is sent after the previous one has
+ * <p>The operations are split by server, and the parts are sent in parallel. If those of one
+ * part do not fit into one request, the next request is sent after the previous one has
  * succeeded.
  */
 public final class Batch {
@@ -135,7 +135,8 @@ public final class Batch {
         if (operations.isEmpty()) {
             return results;
         }
-        KvsException cause = send(key);
+        boolean onlyReads = operations.stream().allMatch(Operation::onlyReads);
+        KvsException cause = send(onlyReads ? null : key); // reads have nothing to repeat
         int failed = 0;
         for (Operation operation : operations) {
             results.add(operation.result);
@@ -169,7 +170,7 @@ public final class Batch {
             request.send(deadline);
             return request.cause();
         }
-        Map<Integer, List<Operation>> parts;
+        Map<Object, List<Operation>> parts;
         try {
             parts = divide(key);
         } catch (KvsException e) {
@@ -203,20 +204,21 @@ public final class Batch {
     }
 
     /**
-     * Returns the operations by partition; -1 stands for the whole batch. See "Repeating a batch"
-     * in sdk/client/protocol.md.
+     * Returns the operations by leader. A repetition must have the same requests, even if leaders
+     * have moved, so with a key they are by partition; -1 stands for the whole batch. See
+     * "Repeating a batch" in sdk/client/protocol.md.
      */
-    private Map<Integer, List<Operation>> divide(String key) {
+    private Map<Object, List<Operation>> divide(String key) {
         table.session.loadMap(table.timeout, deadline);
         ClusterMap.Layout layout = table.session.map.layout(table.name);
-        Map<Integer, List<Operation>> parts = new HashMap<>();
+        Map<Object, List<Operation>> parts = new HashMap<>();
         for (Operation operation : operations) {
-            int partition = layout.root(operation.routingKey());
-            parts.computeIfAbsent(partition, number -> new ArrayList<>()).add(operation);
+            byte[] routingKey = operation.routingKey();
+            Object place = key == null ? layout.destination(routingKey) : layout.root(routingKey);
+            parts.computeIfAbsent(place, any -> new ArrayList<>()).add(operation);
         }
         boolean canDivide = layout.seed() != null;
-        boolean onlyReads = operations.stream().allMatch(Operation::onlyReads);
-        if (key == null || onlyReads || recordForm(key, canDivide)) {
+        if (key == null || recordForm(key, canDivide)) {
             return parts;
         }
         if (canDivide) {

@@ -47,6 +47,7 @@ final class BatchRequest {
         request =
                 new Request("POST", table.path() + (onlyReads ? "/batch/read" : "/batch") + query);
         request.setBody(new Values.Encoded(body.toByteArray(), "application/x-ndjson"));
+        request.addHeader("Accept", Response.LEAN);
         request.routingKey = operations.get(0).routingKey();
         request.useKey(key);
         request.parser = this::parse;
@@ -126,14 +127,10 @@ final class BatchRequest {
     }
 
     private Reply parse(Reply reply) {
-        List<String> lines = reply.text().lines().toList();
-        if (lines.size() != operations.size()) {
-            throw new IllegalArgumentException(
-                    lines.size() + " results for " + operations.size() + " operations");
-        }
+        var lines = Response.results(reply, operations.size());
         for (int i = 0; i < lines.size(); i++) {
             if (successes[i] == null) { // otherwise it was applied, whatever happens to a retry
-                record(i, Json.object(Json.read(lines.get(i))), reply);
+                record(i, lines.get(i), reply);
             }
         }
         // If one operation is worth retrying, all are sent again under the same key.

@@ -39,6 +39,12 @@ final class ClusterMap {
             return Hashing.jump(Hashing.hash64(routingKey, seed), roots);
         }
 
+        /** Returns the leader for a key, or else its partition. */
+        Object destination(byte[] routingKey) {
+            int partition = partition(routingKey);
+            return partition < 0 || leaders[partition] == null ? partition : leaders[partition];
+        }
+
         /** Returns null if the leader is unknown. */
         Server leader(byte[] routingKey) {
             int partition = partition(routingKey);

@@ -82,14 +82,10 @@ final class Commit {
     }
 
     private Reply parse(Reply reply, List<Object> results) {
-        List<String> lines = reply.text().lines().toList();
-        if (lines.size() != steps.size()) {
-            throw new IllegalArgumentException(
-                    lines.size() + " results for " + steps.size() + " operations");
-        }
+        var lines = Response.results(reply, steps.size());
         results.clear();
         for (int i = 0; i < lines.size(); i++) {
-            results.add(resultOf(steps.get(i), Json.object(Json.read(lines.get(i))), reply));
+            results.add(resultOf(steps.get(i), lines.get(i), reply));
         }
         return reply;
     }

@@ -48,13 +48,19 @@ public record Item(String key, String partitionKey, byte[] data, String contentT
     }
 
     static Item of(Map<String, Object> json) {
-        String key = keyOr(json, "key", ""); // "copied" has none
-        String partitionKey = keyOr(json, "partition_key", key);
-        byte[] data = Values.getBytes(json, "value");
+        String key = keyOr(json, "key", "key_base64", ""); // "copied" has none
+        return of(json, key, keyOr(json, "partition_key", "partition_key_base64", key));
+    }
+
+    /** For a row from {@link Response} that lacks the keys. */
+    static Item of(Map<String, Object> json, String key, String partitionKey) {
+        byte[] data = (byte[]) json.get("data");
         String contentType = (String) json.getOrDefault("content_type", "");
-        if (json.containsKey("json")) {
+        if (data == null && json.containsKey("json")) {
             data = Json.write(json.get("json")).getBytes(UTF_8);
-            contentType = "application/json";
+            contentType = Values.JSON;
+        } else if (data == null) {
+            data = Values.getBytes(json, "value");
         }
         String version = (String) json.getOrDefault("version", "");
         Instant expiresAt = time(json.get("expires_at"));
@@ -67,8 +73,11 @@ public record Item(String key, String partitionKey, byte[] data, String contentT
         return ms == null ? null : Instant.ofEpochMilli(Long.parseLong(ms.toString()));
     }
 
-    private static String keyOr(Map<String, Object> json, String name, String fallback) {
-        byte[] bytes = Values.getBytes(json, name);
-        return bytes == null ? fallback : Values.keyOf(bytes);
+    private static String keyOr(
+            Map<String, Object> json, String name, String codedName, String fallback) {
+        if (json.get(name) instanceof String text) {
+            return text;
+        }
+        return json.containsKey(codedName) ? Values.keyOf(Values.getBytes(json, name)) : fallback;
     }
 }

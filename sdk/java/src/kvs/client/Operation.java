@@ -90,6 +90,11 @@ final class Operation {
         return options.partitionKey == null ? keyBytes : options.partitionKey;
     }
 
+    /** As an item has it. */
+    String partitionKey() {
+        return options.partitionKey == null ? key : Values.keyOf(options.partitionKey);
+    }
+
     boolean onlyReads() {
         return kind == Kind.GET || kind == Kind.CHECK;
     }
@@ -176,13 +181,12 @@ final class Operation {
         writtenVersion = (String) response.get("version");
         switch (kind) {
             case GET:
-                return Optional.of(Item.of(Json.object(response.get("item"))));
+                Object item = response.containsKey("data") ? response : response.get("item");
+                return Optional.of(Item.of(Json.object(item), key, partitionKey()));
             case PUT:
                 return Objects.requireNonNull(writtenVersion, "it has no version");
             case PATCH:
-                Values.putBytes(response, "key", keyBytes);
-                Values.putBytes(response, "partition_key", routingKey());
-                return Optional.of(Item.of(response));
+                return Optional.of(Item.of(response, key, partitionKey()));
             case ADD:
                 return Long.valueOf((String) response.get("value"));
             default:

@@ -68,6 +68,7 @@ class Pages<T> implements Iterator<T> {
             path += "&" + source.cursorParameter + "=" + Values.escape(Values.bytesOf(nextCursor));
         }
         Request request = new Request("GET", path);
+        request.addHeader("Accept", Response.LEAN);
         request.routingKey = source.routingKey;
         request.waitMs = waitMs;
         request.parser = this::parse;
@@ -78,7 +79,7 @@ class Pages<T> implements Iterator<T> {
     }
 
     private Reply parse(Reply reply) {
-        Map<String, Object> json = reply.json();
+        Map<String, Object> json = Response.page(reply);
         String next = (String) json.get("next");
         page.addAll(source.parser.apply(json));
         if (!page.isEmpty() || json.get("examined") instanceof Long examined && examined > 0) {

@@ -55,6 +55,9 @@ final class Request {
 
     /** Moves a key that proxies could resolve to the query. See "Keys in paths" in protocol.md. */
     private void avoidDots() {
+        if (path.indexOf('.') < 0 && !path.contains("%2")) {
+            return;
+        }
         Matcher item = DOT_KEY.matcher(path);
         if (!item.matches()) {
             return;
@@ -72,8 +75,10 @@ final class Request {
         if (value == null) {
             return "";
         }
-        if (!value.chars().allMatch(c -> c >= ' ' && c <= '~')) {
-            throw KvsException.invalid("the " + name + " is not one line of ASCII");
+        for (int i = 0; i < value.length(); i++) {
+            if (value.charAt(i) < ' ' || value.charAt(i) > '~') {
+                throw KvsException.invalid("the " + name + " is not one line of ASCII");
+            }
         }
         return name + ": " + value + "\r\n";
     }

@@ -104,8 +104,8 @@ final class ResponseReader {
         if (size > room) {
             throw new TooLargeException();
         }
-        byte[] data = in.readNBytes((int) size);
-        if (data.length < size) {
+        byte[] data = new byte[(int) size];
+        if (in.readNBytes(data, 0, data.length) < size) {
             throw cutOff();
         }
         room -= data.length;

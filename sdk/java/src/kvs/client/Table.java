@@ -521,11 +521,9 @@ public final class Table {
         if (reply == null) {
             return Optional.empty();
         }
-        byte[] given = operation.options.partitionKey;
-        String partitionKey = given == null ? operation.key : Values.keyOf(given);
         Instant expiresAt = Item.time(reply.headers.get("kvs-expires-at"));
         byte[] data = reply.status == 204 ? null : reply.body;
-        return Optional.of(new Item(operation.key, partitionKey, data, reply.contentType(),
-                reply.version(), expiresAt, Map.of()));
+        return Optional.of(new Item(operation.key, operation.partitionKey(), data,
+                reply.contentType(), reply.version(), expiresAt, Map.of()));
     }
 }

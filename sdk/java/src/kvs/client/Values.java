@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import java.net.URLEncoder;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
 import java.time.Instant;
@@ -16,6 +14,7 @@ import java.util.Arrays;
 import java.util.Base64;
 import java.util.Calendar;
 import java.util.Date;
+import java.util.HexFormat;
 import java.util.Locale;
 import java.util.Map;
 
@@ -27,9 +26,12 @@ public final class Values {
      */
     private static final char BYTE = 0xDC00;
     private static final int KEY_SIZE_MAX = 1024;
+    private static final HexFormat HEX = HexFormat.of().withUpperCase();
     private static final String LONG_KEY = keyOf(new byte[] {-1, 1, 1});
     private static final DateTimeFormatter TIME_FORM =
             new DateTimeFormatterBuilder().appendInstant(9).toFormatter(Locale.ROOT);
+
+    static final String JSON = "application/json";
 
     private Values() {}
 
@@ -65,7 +67,7 @@ public final class Values {
         } else if (value instanceof CharSequence) {
             encoded = new Encoded(valueBytes(value.toString()), "text/plain; charset=utf-8");
         } else {
-            encoded = new Encoded(valueBytes(Json.writeData(value)), "application/json");
+            encoded = new Encoded(valueBytes(Json.writeData(value)), JSON);
         }
         return contentType == null ? encoded : new Encoded(encoded.data(), contentType);
     }
@@ -73,7 +75,7 @@ public final class Values {
     /** Like {@link #encode}, for any request. Except in a PUT, the body may hold a patch. */
     static Encoded encodeBody(String verb, Object body) {
         if (!verb.equals("PUT") && (body instanceof Map || body instanceof Iterable)) {
-            return encode(Json.write(body), "application/json");
+            return encode(Json.write(body), JSON);
         }
         return encode(body, null);
     }
@@ -97,8 +99,11 @@ public final class Values {
     }
 
     static Kind kindOf(String contentType) {
+        if (contentType.equals(JSON)) {
+            return Kind.JSON;
+        }
         String type = contentType.split(";", 2)[0].strip().toLowerCase(Locale.ROOT);
-        if (type.equals("application/json") || type.endsWith("+json")) {
+        if (type.equals(JSON) || type.endsWith("+json")) {
             return Kind.JSON;
         }
         return type.startsWith("text/") ? Kind.TEXT : Kind.BYTES;
@@ -135,7 +140,7 @@ public final class Values {
 
     /** Returns false if some of the bytes are not UTF-8. */
     private static boolean isExact(String text, byte[] data) {
-        return Arrays.equals(text.getBytes(UTF_8), data);
+        return text.indexOf('\uFFFD') < 0 || Arrays.equals(text.getBytes(UTF_8), data);
     }
 
     /**
@@ -145,6 +150,10 @@ public final class Values {
      * @return text in which each other byte is U+DC00 plus its value
      */
     public static String keyOf(byte[] bytes) {
+        String text = new String(bytes, UTF_8);
+        if (isExact(text, bytes)) {
+            return text;
+        }
         var decoder = UTF_8.newDecoder();
         ByteBuffer in = ByteBuffer.wrap(bytes);
         CharBuffer out = CharBuffer.allocate(bytes.length);
@@ -180,8 +189,12 @@ public final class Values {
 
     /** The opposite of {@link #keyOf}. */
     static byte[] bytesOf(Object value) {
+        String text = String.valueOf(value);
+        if (!hasLoneSurrogate(text)) {
+            return text.getBytes(UTF_8);
+        }
         var encoder = UTF_8.newEncoder();
-        CharBuffer in = CharBuffer.wrap(String.valueOf(value));
+        CharBuffer in = CharBuffer.wrap(text);
         ByteBuffer out = ByteBuffer.allocate(3 * in.length());
         while (encoder.encode(in, out, true).isError()) {
             int b = in.get() - BYTE;
@@ -226,6 +239,14 @@ public final class Values {
 
     /** Percent-encodes. */
     static String escape(byte[] bytes) {
-        return URLEncoder.encode(new String(bytes, ISO_8859_1), ISO_8859_1).replace("+", "%20");
+        StringBuilder out = new StringBuilder(bytes.length + 16);
+        for (byte b : bytes) {
+            if (b >= 0 && (Character.isLetterOrDigit(b) || "-_.*".indexOf(b) >= 0)) {
+                out.append((char) b);
+            } else {
+                out.append('%').append(HEX.toHighHexDigit(b)).append(HEX.toLowHexDigit(b));
+            }
+        }
+        return out.toString();
     }
 }
