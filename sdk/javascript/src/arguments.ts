@@ -105,11 +105,12 @@ export function checkOptions(
   const rule: Rule = RULES[method];
   const known = () => `Options of ${method}: ${rule.takes.join(', ')}`;
   // keys.map(table.get) passes a number, and a read has no condition to lose.
-  if (method.endsWith('get') && typeof options === 'number') return;
+  if (typeof options === 'number' && method.endsWith('get')) return;
   if (Object.prototype.toString.call(options) !== '[object Object]') {
     throw new InvalidRequest(`the options are not an object. ${known()}`);
   }
-  for (const [name, value] of Object.entries(options as object)) {
+  for (const name of Object.keys(options as object)) {
+    const value = (options as Record<string, unknown>)[name];
     const isOff = value === undefined || value === false;
     if (isRefused(rule, name) && !isOff) {
       throw new InvalidRequest(`unknown option '${name}'. ${known()}`);

@@ -3,8 +3,9 @@ import { KvsError, Unavailable } from './errors.js';
 import type { Operation } from './operation.js';
 import { Reply } from './reply.js';
 import { Request } from './request.js';
+import { ACCEPT_LEAN, parseResults } from './response.js';
 import type { Table } from './table.js';
-import { parseSelections, query } from './values.js';
+import { query } from './values.js';
 
 /** How many requests with an unknown outcome a client remembers. */
 const UNRESOLVED_MAX = 10_000;
@@ -24,7 +25,8 @@ interface Options {
 /** One request, and what its attempts have revealed about each operation. */
 export class BatchRequest {
   private readonly request: Request;
-  private readonly successes = new Map<number, unknown>();
+  /** By the place of the operation. */
+  private readonly successes: unknown[] = [];
   private readonly failures = new Map<number, Reply>();
 
   constructor(
@@ -41,7 +43,7 @@ export class BatchRequest {
     const onlyReads = operations.every((operation) => operation.onlyReads);
     const path = `${table.path}/batch${onlyReads ? '/read' : ''}${parameters}`;
     this.request = new Request('POST', path, {
-      headers: [['Content-Type', 'application/x-ndjson']],
+      headers: [['Content-Type', 'application/x-ndjson'], ACCEPT_LEAN],
       body: operations.map(({ line }) => line).join(''),
       routingKey: operations[0]!.routingKey,
       keyed: true,
@@ -65,8 +67,8 @@ export class BatchRequest {
     }
     this.operations.forEach((operation, index) => {
       const failure = this.failures.get(index);
-      if (this.successes.has(index)) {
-        operation.result = this.successes.get(index);
+      if (index in this.successes) {
+        operation.result = this.successes[index];
       } else if (!failure) {
         operation.result = error;
       } else if (failure.code === 'not_found' && operation.kind !== 'put') {
@@ -95,7 +97,7 @@ export class BatchRequest {
   /** Returns the error of the operation that made an atomic batch fail. */
   cause(): KvsError | undefined {
     const codes = [...this.failures.values()].map(({ code }) => code);
-    if (this.successes.size > 0 || !codes.includes('conflict'))
+    if (this.successes.length > 0 || !codes.includes('conflict'))
       return undefined;
     for (const [index, failure] of this.failures) {
       if (failure.code !== 'conflict') return this.errorOf(index, failure);
@@ -122,17 +124,12 @@ export class BatchRequest {
   }
 
   private parse(reply: Reply): Reply | undefined {
-    const text = reply.text.trimEnd().replaceAll('\n', ',');
-    const selects = this.operations.some(({ members }) => members.select);
-    const lines: any[] = (selects ? parseSelections : JSON.parse)(`[${text}]`);
-    if (lines.length !== this.operations.length) {
-      throw new Error('there is no result for each operation');
-    }
+    const lines = parseResults(reply, this.operations.length);
     lines.forEach((line, index) => {
       // Whatever happens to a retry, it was applied.
-      if (this.successes.has(index)) return;
+      if (index in this.successes) return;
       if (line.status < 400) {
-        this.successes.set(index, this.operations[index]!.parseSuccess(line));
+        this.successes[index] = this.operations[index]!.parseSuccess(line);
         this.failures.delete(index);
         return;
       }

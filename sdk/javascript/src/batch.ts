@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Batches. The operations are split by partition, and the parts are sent in
+// Batches. The operations are split by server, and the parts are sent in
 // parallel. Operations on the same partition take effect in order: if they do
 // not fit into one request, the next request is sent after the previous one has
 // succeeded.
@@ -132,7 +132,10 @@ export class Batch {
     if (this.length === 0) return [];
     const { idempotencyKey, signal } = options;
     const table = this.table.withSignal(signal);
-    const cause = await this.send(table, idempotencyKey || undefined);
+    // Reads have nothing to repeat.
+    const isKeyed =
+      idempotencyKey && !this.operations.every((o) => o.onlyReads);
+    const cause = await this.send(table, isKeyed ? idempotencyKey : undefined);
     const results = this.operations.map(({ result }) => result);
     const failed = results.filter((result) => result instanceof KvsError);
     if (failed.length === 0) return results;
@@ -193,7 +196,7 @@ export class Batch {
       return undefined;
     }
     const began = now();
-    const chains = [...splitByPartition(layout, operations)].map(
+    const chains = [...divide(layout, operations, key !== undefined)].map(
       ([partition, part]) =>
         (atomic ? [part] : splitBySize(part)).map(
           // The form of this key must not change: a newer client may repeat it.
@@ -235,9 +238,7 @@ export class Batch {
     await table.session.loadMap(table.scope, table.timeout, deadline);
     const layout = table.session.map.tables.get(table.name);
     const canDivide = layout?.canHash ?? false;
-    if (key === undefined || this.operations.every((o) => o.onlyReads)) {
-      return layout;
-    }
+    if (key === undefined) return layout;
     const limited = table.withTimeout(deadline - now());
     if (await recordForm(limited, key, canDivide)) return layout;
     if (canDivide) return undefined;
@@ -266,16 +267,23 @@ async function recordForm(
   }
 }
 
-/** Without a layout, all operations are in partition -1. */
-function splitByPartition(
+/** A repetition must have the same requests, even if leaders have moved. So a
+ * batch with a key is divided by partition. Without a layout, all operations
+ * are in partition -1. */
+function divide(
   layout: TableLayout | undefined,
   operations: Operation[],
-): Map<number, Operation[]> {
-  const parts = new Map<number, Operation[]>();
+  isKeyed: boolean,
+): Map<unknown, Operation[]> {
+  const parts = new Map<unknown, Operation[]>();
   for (const operation of operations) {
-    const partition = layout?.root(operation.routingKey) ?? -1;
-    if (!parts.has(partition)) parts.set(partition, []);
-    parts.get(partition)!.push(operation);
+    const { routingKey } = operation;
+    const place =
+      (isKeyed ? layout?.root(routingKey) : layout?.destination(routingKey)) ??
+      -1;
+    const part = parts.get(place);
+    if (part) part.push(operation);
+    else parts.set(place, [operation]);
   }
   return parts;
 }

@@ -19,11 +19,11 @@ import type {
 } from './options.js';
 import { Reply } from './reply.js';
 import { Request } from './request.js';
+import { parseResults } from './response.js';
 import type { Session } from './session.js';
 import type { Table } from './table.js';
 import {
   milliseconds,
-  parseSelections,
   query,
   type Duration,
   type Item,
@@ -224,7 +224,7 @@ export class Sender {
       onlyReads: !write,
       keyed: Boolean(write),
       key: write && key,
-      parse: (reply) => parseResults(steps, reply),
+      parse: (reply) => readResults(steps, reply),
     });
     request.name = () => 'transaction';
     try {
@@ -245,13 +245,8 @@ export function reword(error: Error, message: string): void {
   error.message = message;
 }
 
-function parseResults(steps: Step[], reply: Reply): void {
-  const text = reply.text.trimEnd().replaceAll('\n', ',');
-  const selects = steps.some(({ operation }) => operation.members.select);
-  const lines: any[] = (selects ? parseSelections : JSON.parse)(`[${text}]`);
-  if (lines.length !== steps.length) {
-    throw new Error('there is no result for each operation');
-  }
+function readResults(steps: Step[], reply: Reply): void {
+  const lines = parseResults(reply, steps.length);
   reply.value = steps.map((step, index) => {
     const line = lines[index];
     if (line.status < 400) return step.operation.parseSuccess(line);

@@ -6,6 +6,7 @@ import { InvalidRequest } from './errors.js';
 import * as hashing from './hashing.js';
 import type { Request } from './request.js';
 import { normalizeEndpoint, Server } from './server.js';
+import { keyBytes, type Key } from './values.js';
 
 /** The partitions of a table, and its default time to live. */
 export class TableLayout {
@@ -20,7 +21,7 @@ export class TableLayout {
   private readonly seed: bigint;
   readonly canHash: boolean;
   // The last result is kept, because each call needs it at least twice.
-  private lastKey?: Uint8Array;
+  private lastKey?: Key;
   private lastPartition = -1;
 
   constructor(table: any) {
@@ -36,18 +37,30 @@ export class TableLayout {
   }
 
   /** Returns the partition of a key, or -1 if only servers can tell. */
-  partition(routingKey: Uint8Array | undefined): number {
+  partition(routingKey: Key | undefined): number {
     if (!routingKey || !this.canHash) return -1;
     if (routingKey !== this.lastKey) {
       this.lastKey = routingKey;
       const { seed, roots, each } = this;
-      this.lastPartition = hashing.partition(routingKey, seed, roots, each);
+      this.lastPartition = hashing.partition(
+        keyBytes(routingKey),
+        seed,
+        roots,
+        each,
+      );
     }
     return this.lastPartition;
   }
 
-  /** The same for the partition that it had before the first split. */
-  root(routingKey: Uint8Array | undefined): number {
+  /** Returns the leader for a key, or else what `partition` returns. */
+  destination(routingKey: Key): Server | number {
+    if (this.onlyLeader) return this.onlyLeader;
+    const partition = this.partition(routingKey);
+    return this.leaders[partition] ?? partition;
+  }
+
+  /** Like `partition`, for the one that it had before the first split. */
+  root(routingKey: Key | undefined): number {
     return Math.floor(this.partition(routingKey) / this.each);
   }
 }
@@ -129,7 +142,7 @@ export class ClusterMap {
     this.version = version;
   }
 
-  leader(table: string, routingKey?: Uint8Array): Server | undefined {
+  leader(table: string, routingKey?: Key): Server | undefined {
     const layout = this.tables.get(table);
     if (!layout || !routingKey) return undefined;
     return layout.onlyLeader ?? layout.leaders[layout.partition(routingKey)];

@@ -3,6 +3,7 @@ import { checkText, type EncodedPatch } from './documents.js';
 import type { Reply } from './reply.js';
 import { fromUtf8, toUtf8 } from './text.js';
 import {
+  checkKey,
   escape,
   fromJson,
   Item,
@@ -30,7 +31,7 @@ export class Operation {
   /** Its place in a batch, from 0. */
   number = 0;
   patch?: EncodedPatch;
-  readonly routingKey: Uint8Array;
+  readonly routingKey: Key;
   private encoded?: string;
 
   constructor(
@@ -43,9 +44,9 @@ export class Operation {
   ) {
     checkText('where', members.where);
     checkText('select', members.select);
-    const bytes = keyBytes(key);
-    this.routingKey =
-      partitionKey === undefined ? bytes : keyBytes(partitionKey);
+    checkKey(key);
+    if (partitionKey !== undefined) checkKey(partitionKey);
+    this.routingKey = partitionKey ?? key;
   }
 
   toString(): string {
@@ -55,7 +56,7 @@ export class Operation {
 
   /** Equal for operations on the same item. */
   get item(): string {
-    return `${escape(this.routingKey)}/${escape(keyBytes(this.key))}`;
+    return `${escape(keyBytes(this.routingKey))}/${escape(keyBytes(this.key))}`;
   }
 
   get onlyReads(): boolean {
@@ -82,12 +83,17 @@ export class Operation {
     return (this.encoded = fits(line) ? line : this.encode(putBase64));
   }
 
+  /** The text must not change: a newer client may repeat a batch. */
   private encode(putValue: typeof putBytes): string {
-    const line: Record<string, unknown> = { op: this.kind, ...this.members };
+    const { members } = this;
+    const line: Record<string, unknown> = { op: this.kind };
+    for (const name in members) {
+      if (members[name] !== undefined) line[name] = members[name];
+    }
     putBytes(line, 'key', this.key);
     if (this.partitionKey) putBytes(line, 'partition_key', this.partitionKey);
     if (this.value !== undefined) putValue(line, 'value', this.value);
-    const mayHaveBigint = this.kind === 'add' || this.members.indexes;
+    const mayHaveBigint = this.kind === 'add' || members.indexes;
     const text = mayHaveBigint ? toJson(line) : JSON.stringify(line);
     if (!this.patch) return `${text}\n`;
     return `${text.slice(0, -1)},"${this.patch.member}":${this.patch.json}}\n`;
@@ -108,14 +114,17 @@ export class Operation {
     putBytes(members, 'key', this.key);
     if (this.partitionKey)
       putBytes(members, 'partition_key', this.partitionKey);
-    return new Item(members, data);
+    if (data) members.data = data;
+    return new Item(members);
   }
 
   /** Returns the result that a line of the response contains. */
   parseSuccess(line: any): unknown {
     switch (this.kind) {
       case 'get':
-        return new Item(line.item);
+        return line.size === undefined
+          ? new Item(line.item)
+          : this.itemOf(line);
       case 'put':
         return line.version;
       case 'patch':

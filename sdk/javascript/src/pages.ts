@@ -8,9 +8,10 @@ import { itemsPath } from './indexes.js';
 import type { PageOptions, QueryOptions } from './options.js';
 import type { Reply } from './reply.js';
 import { Request } from './request.js';
+import { ACCEPT_LEAN, parsePage } from './response.js';
 import type { Table } from './table.js';
 import { now } from './transport.js';
-import { parseSelections, Item, keyBytes, query, type Key } from './values.js';
+import { checkKey, Item, query, type Key } from './values.js';
 
 /** Items in one response. */
 const LIMIT_MAX = 1000;
@@ -94,12 +95,12 @@ class PageReader {
   async fetch(more: { limit: number } | { count: true }): Promise<any> {
     const { table, parameters, cursor } = this;
     const partitionKey = parameters.partition_key as Key | undefined;
+    if (partitionKey !== undefined) checkKey(partitionKey);
     const path = this.path + query({ ...parameters, ...more, cursor });
     const request = new Request('GET', path, {
-      routingKey:
-        partitionKey === undefined ? undefined : keyBytes(partitionKey),
-      parse:
-        'count' in more ? parseCount : (reply) => parseItems(reply, parameters),
+      routingKey: partitionKey,
+      headers: 'count' in more ? [] : [ACCEPT_LEAN],
+      parse: 'count' in more ? parseCount : parseItems,
     });
     // Pages that make no progress share one timeout.
     this.deadline ??= now() + table.timeout;
@@ -134,12 +135,9 @@ function boundsOf(index: string | undefined, options: QueryOptions): Bounds {
   };
 }
 
-function parseItems(reply: Reply, { select }: Bounds): void {
-  const page = (select ? parseSelections : JSON.parse)(reply.text);
-  reply.value = {
-    ...page,
-    items: page.items.map((json: any) => new Item(json)),
-  };
+function parseItems(reply: Reply): void {
+  const page = (reply.value = parsePage(reply, 'items'));
+  page.items = page.items.map((row: any) => new Item(row));
 }
 
 function parseCount(reply: Reply): void {

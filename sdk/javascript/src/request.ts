@@ -4,7 +4,7 @@
 import { InvalidRequest } from './errors.js';
 import type { Reply } from './reply.js';
 import type { Header } from './transport.js';
-import type { Data } from './values.js';
+import type { Data, Key } from './values.js';
 
 /** Limit of one long poll in ms, so that a dead server is noticed. */
 export const LONG_POLL_MAX = 30_000;
@@ -20,6 +20,7 @@ const DOT_KEY =
 /** Returns a path without a key that proxies could resolve. See "Keys in paths"
  * in protocol.md. */
 function avoidDots(path: string): string {
+  if (!path.includes('.') && !path.includes('%2')) return path;
   const [, items, key, given = ''] = DOT_KEY.exec(path) ?? [];
   if (key === undefined) return path;
   const value = key.replace(/[+&]/g, encodeURIComponent);
@@ -38,7 +39,7 @@ export interface RequestOptions {
   headers?: Header[];
   body?: Data;
   /** The partition key; undefined if any storage server will do. */
-  routingKey?: Uint8Array;
+  routingKey?: Key;
   /** The table that has the partition key, if the path names none. */
   table?: string;
   /** It changes no data, although it is a POST. */
@@ -115,16 +116,4 @@ export function checkHeader([name, value]: Header): void {
   if (!/^[ -~]*$/.test(value)) {
     throw new InvalidRequest(`the ${name} is not one line of ASCII`);
   }
-}
-
-/** Returns a parser for pages: a list of this name, and the next cursor. */
-export function pageParser(
-  Element: new (json: any) => unknown,
-  name: string,
-): Parser {
-  return (reply) => {
-    const page = JSON.parse(reply.text);
-    const elements = page[name].map((json: any) => new Element(json));
-    reply.value = { elements, next: page.next };
-  };
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Lets writes to the same server that are made in the same turn of the event
+// Lets calls to the same server that are made in the same turn of the event
 // loop share a request.
 
 import { BatchRequest } from './batch-request.js';
@@ -14,8 +14,8 @@ const afterTurn: (callback: () => void) => unknown =
   globalThis.setImmediate ?? setTimeout;
 
 interface Group {
-  writes: Operation[];
-  /** Resolves to what `write` resolves to. */
+  operations: Operation[];
+  /** Resolves to what `send` resolves to. */
   done: Promise<boolean>;
 }
 
@@ -30,34 +30,34 @@ function mayShare(operation: Operation): boolean {
   }
 }
 
-export class WriteSharing {
+export class Sharing {
   private readonly open = new Map<Server, Group>();
 
   constructor(private readonly table: Table) {}
 
-  /** Sends a write together with others, and sets its result. Resolves to false
+  /** Sends an operation together with others, and sets its result. Resolves to false
    * instead if there are no others. */
-  write(leader: Server, operation: Operation): Promise<boolean> {
+  send(leader: Server, operation: Operation): Promise<boolean> {
     let group = this.open.get(leader);
     if (!group) {
-      const writes: Operation[] = [];
-      group = { writes, done: this.gatherAndSend(leader, writes) };
+      const operations: Operation[] = [];
+      group = { operations, done: this.gatherAndSend(leader, operations) };
       this.open.set(leader, group);
     }
-    group.writes.push(operation);
+    group.operations.push(operation);
     return group.done;
   }
 
   private async gatherAndSend(
     leader: Server,
-    writes: Operation[],
+    operations: Operation[],
   ): Promise<boolean> {
     await new Promise<void>((resolve) => afterTurn(resolve));
     this.open.delete(leader);
-    if (writes.length === 1) return false;
+    if (operations.length === 1) return false;
     let deadline = now() + this.table.timeout;
     let error: KvsError | undefined;
-    for (const some of splitBySize(writes.filter(mayShare))) {
+    for (const some of splitBySize(operations.filter(mayShare))) {
       const request = new BatchRequest(this.table, some, { shared: true });
       if (error) {
         request.skip(error);

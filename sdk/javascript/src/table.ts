@@ -38,7 +38,7 @@ import { Range, type Page } from './pages.js';
 import type { Reply } from './reply.js';
 import { LONG_POLL_MAX, Request } from './request.js';
 import type { Session } from './session.js';
-import { WriteSharing } from './share.js';
+import { Sharing } from './share.js';
 import { now, type Header } from './transport.js';
 import { encodeLike, inherit, writerFor } from './update.js';
 import {
@@ -73,7 +73,10 @@ interface ItemRequestOptions {
 export class Table<T = any> {
   /** @internal */
   readonly path: string;
-  private readonly sharing: WriteSharing;
+  private readonly writes: Sharing;
+  private readonly gets: Sharing;
+  /** A get is in progress, so further ones may share a request. */
+  private isGetting = false;
 
   /** @internal */
   constructor(
@@ -90,7 +93,8 @@ export class Table<T = any> {
     readonly partitionKey?: Key,
   ) {
     this.path = `/v1/tables/${name}`;
-    this.sharing = new WriteSharing(this);
+    this.writes = new Sharing(this);
+    this.gets = new Sharing(this);
   }
 
   /** Returns a Table whose calls all have this partition key. Its lists and
@@ -117,8 +121,17 @@ export class Table<T = any> {
     const partitionKey = this.checkWithin(options.partitionKey);
     const { select } = options;
     const operation = new Operation('get', key, partitionKey, { select });
-    const reply = await this.withSignal(options.signal).sendAlone(operation);
-    return makeItem(reply, operation);
+    if (select || options.signal || this.options.read) {
+      const reply = await this.withSignal(options.signal).sendAlone(operation);
+      return makeItem(reply, operation);
+    }
+    if (this.isGetting) return this.getBesideOthers(operation);
+    this.isGetting = true;
+    try {
+      return makeItem(await this.sendAlone(operation), operation);
+    } finally {
+      this.isGetting = false;
+    }
   }
 
   /** Waits until the item exists, or with `version` until it changes or is
@@ -439,6 +452,21 @@ export class Table<T = any> {
     );
   }
 
+  /** Sends a get in one request with other gets of the same turn of the event
+   * loop. If it fails there, it is sent again alone. */
+  private async getBesideOthers(operation: Operation): Promise<Item | null> {
+    const leader = this.session.map.leader(this.name, operation.routingKey);
+    const deadline = now() + this.timeout;
+    if (leader && (await this.gets.send(leader, operation))) {
+      const { result } = operation;
+      if (result instanceof Item) return Object.assign(result, { indexes: {} });
+      if (result === null) return null;
+      if (now() >= deadline) throw result;
+    }
+    const table = this.withTimeout(deadline - now());
+    return makeItem(await table.sendAlone(operation), operation);
+  }
+
   /** Sends a write alone, or in one request with other writes of the same turn
    * of the event loop. */
   private async write(
@@ -453,7 +481,7 @@ export class Table<T = any> {
       return this.withSignal(signal).writeAlone(operation, idempotencyKey);
     }
     const deadline = now() + this.timeout;
-    if (!(await this.sharing.write(leader, operation))) {
+    if (!(await this.writes.send(leader, operation))) {
       return this.writeAlone(operation);
     }
     const { result } = operation;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// UTF-8. Some environments, such as jsdom, have no global TextEncoder: there
-// the entry point for Node supplies it.
+// UTF-8 and base64. Some environments, such as jsdom, have no global
+// TextEncoder: there the entry point for Node supplies it.
 
 interface Classes {
   TextEncoder: new () => { encode(text: string): Uint8Array };
@@ -8,10 +8,16 @@ interface Classes {
     encoding: string,
     options: { fatal: boolean; ignoreBOM: boolean },
   ) => { decode(data: Uint8Array): string };
+  /** Several times as fast, where it exists. */
+  Buffer?: typeof Buffer;
 }
 
-function makeCodecs({ TextEncoder, TextDecoder }: Classes) {
+function makeCodecs({ TextEncoder, TextDecoder, Buffer }: Classes) {
   return {
+    bufferOf:
+      Buffer &&
+      ((data: Uint8Array) =>
+        Buffer.from(data.buffer, data.byteOffset, data.length)),
     encoder: new TextEncoder(),
     strict: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }),
     lenient: new TextDecoder('utf-8', { fatal: false, ignoreBOM: true }),
@@ -40,4 +46,27 @@ export function fromValidUtf8(data: Uint8Array): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Returns a function like `fromUtf8` for parts of these bytes. */
+export function textsOf(
+  data: Uint8Array,
+): (begin: number, end: number) => string {
+  const buffer = getCodecs().bufferOf?.(data);
+  if (buffer) return (begin, end) => buffer.toString(undefined, begin, end);
+  return (begin, end) => fromUtf8(data.subarray(begin, end));
+}
+
+export function toBase64(data: Uint8Array): string {
+  return (
+    getCodecs().bufferOf?.(data).toString('base64') ??
+    btoa(Array.from(data, (byte) => String.fromCharCode(byte)).join(''))
+  );
+}
+
+export function fromBase64(text: string): Uint8Array {
+  const letters = atob(text);
+  const data = new Uint8Array(letters.length);
+  for (let at = 0; at < data.length; at++) data[at] = letters.charCodeAt(at);
+  return data;
 }

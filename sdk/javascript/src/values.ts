@@ -2,7 +2,13 @@
 // Converts keys, values and durations between JavaScript and the API.
 
 import { InvalidRequest } from './errors.js';
-import { fromUtf8, fromValidUtf8, toUtf8 } from './text.js';
+import {
+  fromBase64,
+  fromUtf8,
+  fromValidUtf8,
+  toBase64,
+  toUtf8,
+} from './text.js';
 
 /** A string or bytes; 1 to 1,024 bytes long. */
 export type Key = string | Uint8Array;
@@ -20,13 +26,13 @@ const UNITS: Record<string, number> = {
   h: 36e5,
   d: 864e5,
 };
+const SHORT_ASCII = /^[ -~]{1,1024}$/;
 const LONE_SURROGATE = /\p{Surrogate}/gu;
 
 /** An item as read from a server. */
 export class Item<T = any> {
   /** The key as a string. If it is not UTF-8, use `keyBytes`. */
   readonly key: string;
-  readonly keyBytes: Uint8Array;
   readonly partitionKey: string;
   readonly contentType: string;
   /** For example "3-1042". Every write gives the item a new version, and none
@@ -36,39 +42,56 @@ export class Item<T = any> {
   /** Its entries in secondary indexes. Not set by `get`. */
   readonly indexes: Record<string, unknown>;
   private decoded?: { value: T };
+  private bytes?: Uint8Array;
 
   /** @internal */
   constructor(
-    o: any,
-    /** The value as stored; undefined if it was not requested. */
-    readonly data = 'json' in o ? toUtf8(o.json) : bytesOf(o, 'value'),
+    /** From response.ts. Its value is converted when it is first used. */
+    private readonly row: any,
   ) {
-    this.keyBytes = bytesOf(o, 'key') ?? new Uint8Array();
-    this.key = o.key ?? fromUtf8(this.keyBytes);
+    this.key = row.key ?? fromUtf8(this.keyBytes);
+    const coded = row.partition_key_base64;
     this.partitionKey =
-      o.partition_key ?? fromUtf8(bytesOf(o, 'partition_key') ?? this.keyBytes);
+      row.partition_key ?? (coded ? fromUtf8(fromBase64(coded)) : this.key);
     this.contentType =
-      'json' in o ? 'application/json' : (o.content_type ?? '');
-    this.version = o.version ?? '';
-    this.expiresAt = o.expires_at ? new Date(o.expires_at) : undefined;
-    this.indexes = o.indexes ?? {};
+      row.json === undefined ? (row.content_type ?? '') : 'application/json';
+    this.version = row.version ?? '';
+    this.expiresAt = row.expires_at ? new Date(row.expires_at) : undefined;
+    this.indexes = row.indexes ?? {};
+  }
+
+  get keyBytes(): Uint8Array {
+    return bytesOf(this.row, 'key') ?? new Uint8Array();
+  }
+
+  /** The value as stored; undefined if it was not requested. */
+  get data(): Uint8Array | undefined {
+    const { row } = this;
+    return (this.bytes ??=
+      row.data ?? bytesOf(row, row.json === undefined ? 'value' : 'json'));
   }
 
   /** A string, bytes or parsed JSON, by contentType. Integers beyond 2^53 are
    * bigint. With `select`, it has only the selected members. */
   get value(): T {
-    this.decoded ??= {
-      value:
-        this.data &&
-        (decode(withoutLongKey(this, this.data), this.contentType) as any),
-    };
-    return this.decoded.value;
+    return (this.decoded ??= { value: this.decode() }).value;
+  }
+
+  private decode(): any {
+    const { row, contentType } = this;
+    const mayBeLong = row.key === undefined; // such a key is not UTF-8
+    const text = row.json ?? row.value;
+    if (text !== undefined && !mayBeLong && contentType === 'application/json')
+      return fromJson(text);
+    const { data } = this;
+    return (
+      data && decode(mayBeLong ? withoutLongKey(this, data) : data, contentType)
+    );
   }
 
   /** Returns an equal item, which decodes a value of its own. @internal */
   copy(): Item<T> {
-    const copy = Object.create(Item.prototype);
-    return Object.assign(copy, this, { decoded: undefined });
+    return new Item(this.row);
   }
 
   /** What JSON.stringify writes for an item. JSON has no bytes, and
@@ -116,7 +139,8 @@ function withoutBigints(value: unknown): unknown {
 
 /** See "Values" in protocol.md. */
 export function withoutLongKey(item: Item, data: Uint8Array): Uint8Array {
-  const isLong = [255, 1, 1].every((byte, at) => item.keyBytes[at] === byte);
+  const key = item.keyBytes;
+  const isLong = [255, 1, 1].every((byte, at) => key[at] === byte);
   if (!isLong || valueKind(item.contentType) !== 'json') return data;
   let size = 0;
   for (const [at, byte] of data.subarray(0, 4).entries()) {
@@ -133,7 +157,7 @@ function bytesOf(o: any, name: string): Uint8Array | undefined {
   if (o[name] !== undefined) return toUtf8(o[name]);
   const base64 = o[`${name}_base64`];
   if (base64 === undefined) return undefined;
-  return Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
+  return fromBase64(base64);
 }
 
 /** Unlike `instanceof`, this also works across realms, as under Jest. */
@@ -174,10 +198,6 @@ export function putBase64(
   );
 }
 
-function toBase64(bytes: Uint8Array): string {
-  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
-}
-
 /** Returns the bytes or text to store, and the content type. Everything except
  * strings and bytes becomes JSON. */
 export function encode(
@@ -207,6 +227,7 @@ export function encodeBody(verb: string, body: unknown): [Data, string] {
 
 /** Returns what values of this content type are decoded as. */
 export function valueKind(contentType: string): 'json' | 'text' | 'bytes' {
+  if (contentType === 'application/json') return 'json';
   const type = contentType.split(';', 1)[0]!.trim().toLowerCase();
   if (type === 'application/json' || type.endsWith('+json')) return 'json';
   return type.startsWith('text/') ? 'text' : 'bytes';
@@ -241,6 +262,7 @@ export function toJson(
   allowsOperators = false,
   replace?: (holder: object, name: string, member: unknown) => unknown,
 ): string {
+  if (!replace && isPlain(value, 0)) return JSON.stringify(value);
   let marked = replace !== undefined;
   const text = JSON.stringify(value, function (name, v) {
     // An invalid date of any library becomes null, which a patch takes for a
@@ -270,6 +292,26 @@ export function toJson(
   return marked
     ? text.replace(new RegExp(`"${MARK}([-+.\\deE]+)"`, 'g'), '$1')
     : text;
+}
+
+/** Deeper values, and those with cycles, are not called plain. */
+const PLAIN_DEPTH_MAX = 32;
+
+/** Whether JSON.stringify needs no replacer, which makes it much slower. */
+function isPlain(value: any, depth: number): boolean {
+  const type = typeof value;
+  if (type === 'number') return Number.isFinite(value);
+  if (type !== 'object') return type === 'string' || type === 'boolean';
+  if (value === null) return true;
+  if (depth === PLAIN_DEPTH_MAX || value.toJSON || value[OPERATOR])
+    return false;
+  if (Array.isArray(value)) {
+    for (const element of value) if (!isPlain(element, depth + 1)) return false;
+    return true;
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const name in value) if (!isPlain(value[name], depth + 1)) return false;
+  return true;
 }
 
 /** Rejects objects that would not become useful JSON: JSON.stringify returns {}
@@ -302,9 +344,25 @@ function markNumbers(
 export const parseWithLiterals = (text: string): unknown =>
   JSON.parse(markNumbers(text, () => true));
 
+/** Integers with fewer digits are exact as doubles. */
+const LONG_DIGITS = 16;
+
+/** Whether so many digits follow each other. It skips what cannot be a part of
+ * them, so it is several times as fast as a pattern. */
+function hasLongNumber(text: string): boolean {
+  for (let last = LONG_DIGITS - 1; last < text.length;) {
+    let at = last;
+    while ((text.charCodeAt(at) - 48) >>> 0 < 10) {
+      if (last - --at === LONG_DIGITS) return true;
+    }
+    last = at + LONG_DIGITS;
+  }
+  return false;
+}
+
 export function fromJson(text: string): any {
   const rounded = JSON.parse(text); // so what follows sees only valid JSON
-  if (!/\d{16}/.test(text)) return rounded;
+  if (!hasLongNumber(text)) return rounded;
   const marked = markNumbers(
     text,
     (number) => /^-?\d+$/.test(number) && !Number.isSafeInteger(Number(number)),
@@ -316,41 +374,6 @@ export function fromJson(text: string): any {
   });
 }
 
-/** Returns where the value of a member ends that begins at `at`. */
-function endOfMember(text: string, at: number): number {
-  const signs = /\\.|["[\]{},]/g;
-  let isInString = false;
-  let depth = 0;
-  signs.lastIndex = at;
-  for (let match; (match = signs.exec(text));) {
-    const [sign] = match;
-    if (sign === '"') isInString = !isInString;
-    if (isInString) continue;
-    if (depth === 0 && (sign === ',' || sign === '}')) return match.index;
-    if (sign === '[' || sign === '{') depth++;
-    if (sign === ']' || sign === '}') depth--;
-  }
-  return text.length;
-}
-
-/** Parses a response with selections. Each member "json" becomes the text that
- * the server has sent, so that numbers keep their digits. */
-export function parseSelections(text: string): any {
-  // Within a string, quotes are escaped, so this finds only names of members.
-  const names = /[{,]\s*"(json|indexes)"\s*:\s*/g;
-  let quoted = '';
-  let at = 0;
-  for (let match; (match = names.exec(text)); names.lastIndex = at) {
-    const begin = names.lastIndex;
-    const end = endOfMember(text, begin);
-    const value = text.slice(begin, end);
-    quoted += text.slice(at, begin);
-    quoted += match[1] === 'json' ? JSON.stringify(value) : value;
-    at = end;
-  }
-  return fromJson(quoted + text.slice(at));
-}
-
 /** Rejects invalid text, because different keys would become the same in
  * UTF-8. */
 function checkWellFormed(text: string): string {
@@ -358,6 +381,11 @@ function checkWellFormed(text: string): string {
   const why =
     'contains half of a surrogate pair: use whole characters, or bytes';
   throw new InvalidRequest(`the text ${JSON.stringify(text)} ${why}`);
+}
+
+/** Like `keyBytes`, but does not convert what is certainly valid. */
+export function checkKey(key: Key): void {
+  if (typeof key !== 'string' || !SHORT_ASCII.test(key)) keyBytes(key);
 }
 
 export function keyBytes(key: Key): Uint8Array {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 // The changes of a table.
 
-import { LONG_POLL_MAX, pageParser, Request } from './request.js';
+import type { Reply } from './reply.js';
+import { LONG_POLL_MAX, Request } from './request.js';
+import { ACCEPT_LEAN, parsePage } from './response.js';
 import type { Table } from './table.js';
 import { escape, Item } from './values.js';
 
@@ -26,6 +28,7 @@ export class Change<T = any> extends Item<T> {
  * order, each at least once. Waits for the next change and survives failures of
  * servers. After an error, iterating again continues at the same change. */
 export class Watch<T = any> implements AsyncIterableIterator<Change<T>> {
+  /** The next change is the last element. */
   private page: Change<T>[] = [];
   private nextCursor = '';
 
@@ -45,7 +48,7 @@ export class Watch<T = any> implements AsyncIterableIterator<Change<T>> {
 
   async next(): Promise<IteratorYieldResult<Change<T>>> {
     while (this.page.length === 0) await this.poll(LONG_POLL_MAX);
-    const value = this.page.shift()!;
+    const value = this.page.pop()!;
     if (this.page.length === 0) this.cursor = this.nextCursor;
     return { done: false, value };
   }
@@ -53,12 +56,20 @@ export class Watch<T = any> implements AsyncIterableIterator<Change<T>> {
   /** Fetches the next page. The server may wait up to `wait` ms. @internal */
   async poll(wait: number): Promise<void> {
     const path = this.path + (this.cursor && `&after=${escape(this.cursor)}`);
-    const parse = pageParser(Change, 'changes');
     const reply = await this.table.call(
-      new Request('GET', path, { wait, parse }),
+      new Request('GET', path, {
+        wait,
+        headers: [ACCEPT_LEAN],
+        parse: parseChanges,
+      }),
     );
-    this.page = reply.value.elements;
+    this.page = reply.value.changes.reverse();
     this.nextCursor = reply.value.next;
     if (this.page.length === 0) this.cursor = this.nextCursor;
   }
+}
+
+function parseChanges(reply: Reply): void {
+  const { changes, next } = parsePage(reply, 'changes');
+  reply.value = { changes: changes.map((row: any) => new Change(row)), next };
 }

@@ -16,6 +16,7 @@ import {
   type Exchange,
   type Transport,
 } from '../transport.js';
+import type { Data } from '../values.js';
 
 /** Less than the idle_timeout of servers and of most NATs. */
 const IDLE_MS_MAX = 45_000;
@@ -60,11 +61,12 @@ export class SocketTransport implements Transport {
   private async exchangeOn(
     idle: Connection | undefined,
     exchange: Exchange,
-    request: Buffer,
+    request: Data,
   ): Promise<Reply> {
     const { url, verb, scope } = exchange;
     const left = exchange.deadline - now();
-    const connection = idle ?? new Connection(this.connect(url, left));
+    const connection =
+      idle ?? new Connection((onread) => this.connect(url, left, onread));
     const abort = () => connection.close(new DeadlineExceeded());
     const unwatch = watchExchange(exchange, abort);
     connection.socket.ref();
@@ -88,13 +90,18 @@ export class SocketTransport implements Transport {
     }
   }
 
-  private connect(url: string, timeout: number): net.Socket {
+  private connect(
+    url: string,
+    timeout: number,
+    onread: net.OnReadOpts,
+  ): net.Socket {
     const { protocol, hostname, port } = new URL(url);
     const isSecure = protocol === 'https:';
     const options = {
       host: hostname.replace(/^\[|\]$/g, ''),
       port: Number(port || (isSecure ? 443 : 80)),
       noDelay: true,
+      onread,
       lookup: this.addresses.lookupFor(url),
       // Try every address of the name, each with a share of the time.
       autoSelectFamily: true,
@@ -131,14 +138,15 @@ export class SocketTransport implements Transport {
   }
 }
 
-function encodeRequest({ url, verb, path, headers, body }: Exchange): Buffer {
+function encodeRequest({ url, verb, path, headers, body }: Exchange): Data {
   const host = url.slice(url.indexOf('//') + 2);
   let head = `${verb} ${path} HTTP/1.1\r\nHost: ${host}\r\n`;
   for (const [name, value] of headers) head += `${name}: ${value}\r\n`;
-  if (body === undefined) return Buffer.from(`${head}\r\n`);
-  const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-  head += `Content-Length: ${bytes.length}\r\n\r\n`;
-  return Buffer.concat([Buffer.from(head), bytes]);
+  if (body === undefined) return `${head}\r\n`;
+  head += `Content-Length: ${Buffer.byteLength(body)}\r\n\r\n`;
+  return typeof body === 'string'
+    ? head + body
+    : Buffer.concat([Buffer.from(head), body]);
 }
 
 function describeFailure(
