@@ -18,10 +18,14 @@ static int needs_escape(unsigned char c)
 
 static inline size_t escape(unsigned char c, char out[6])
 {
-    static const char SHORT[][2] = {{'"', '"'},  {'\\', '\\'}, {'\b', 'b'}, {'\f', 'f'},
-                                    {'\n', 'n'}, {'\r', 'r'},  {'\t', 't'}};
+    static const char SHORT[][2] = {{'\\', '\\'}, {'\b', 'b'}, {'\f', 'f'},
+                                    {'\n', 'n'},  {'\r', 'r'}, {'\t', 't'}};
 
     out[0] = '\\';
+    if (KVS_LIKELY(c == '"')) {
+        out[1] = '"';
+        return 2;
+    }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SHORT); i++) {
         if ((unsigned char)SHORT[i][0] == c) {
             out[1] = SHORT[i][1];

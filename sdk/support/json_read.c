@@ -141,30 +141,61 @@ static size_t escape_decode(const char *p, const char *end, int is_document, cha
     return used;
 }
 
-/* Decodes whole blocks while there is room for them, up to the first escape other than \", which
- * is the usual one. Advances *at, and returns the number of bytes written. */
+#ifdef __SSE2__
+/* A document within a string has an escaped quote every few bytes. If a block has no other special
+ * bytes, this returns a bit for each backslash, and otherwise ODD. It reads one byte beyond. */
+#define ODD UINT32_MAX
+
+static inline uint32_t quotes_find(const char *p)
+{
+    __m128i bytes = _mm_loadu_si128((const void *)p), quote = _mm_set1_epi8('"');
+    uint32_t slashes = (uint32_t)_mm_movemask_epi8(_mm_cmpeq_epi8(bytes, _mm_set1_epi8('\\')));
+    uint32_t quotes = (uint32_t)_mm_movemask_epi8(_mm_cmpeq_epi8(bytes, quote));
+
+    quotes |= (slashes >> (BLOCK_SIZE - 1) & (p[BLOCK_SIZE] == '"')) << BLOCK_SIZE;
+    if (_mm_movemask_epi8(_mm_cmplt_epi8(bytes, _mm_set1_epi8(' '))) != 0) {
+        return ODD;
+    }
+    return quotes == slashes << 1 ? slashes : ODD;
+}
+
+/* Skips such blocks, and notes whether they had escapes. */
+static inline const char *skip_quotes(const char *p, const char *end, int *escapes)
+{
+    for (uint32_t slashes; end - p > BLOCK_SIZE && (slashes = quotes_find(p)) != ODD;) {
+        *escapes |= slashes != 0;
+        p += BLOCK_SIZE + (slashes >> (BLOCK_SIZE - 1));
+    }
+    return p;
+}
+
+/* Decodes them while there is room. Advances *at, and returns the number of bytes written. */
 static inline size_t unescape_quotes(const char **at, const char *close, char *to, size_t size)
 {
     const char *p = *at;
     size_t n = 0;
 
-    while (close - p > BLOCK_SIZE + 1 && n + BLOCK_SIZE < size) {
-        int count = plain_count(p);
+    for (uint32_t slashes; close - p > (ptrdiff_t)2 * BLOCK_SIZE &&
+                           size - n > (size_t)2 * BLOCK_SIZE &&
+                           (slashes = quotes_find(p)) != ODD;) {
+        uint32_t len = BLOCK_SIZE + (slashes >> (BLOCK_SIZE - 1)), dropped = 0;
 
         memcpy(to + n, p, BLOCK_SIZE);
-        n += (size_t)count;
-        p += count;
-        if (count < BLOCK_SIZE) {
-            if (p[0] != '\\' || p[1] != '"') {
-                break;
-            }
-            to[n++] = '"';
-            p += 2;
+        for (; slashes != 0; slashes &= slashes - 1) {
+            uint32_t slash = (uint32_t)__builtin_ctz(slashes);
+
+            memcpy(to + n + (slash - dropped++), p + slash + 1, BLOCK_SIZE);
         }
+        n += len - dropped;
+        p += len;
     }
     *at = p;
     return n;
 }
+#else
+#define skip_quotes(p, end, escapes)         (p)
+#define unescape_quotes(at, close, to, size) 0
+#endif
 
 /* Decodes the text between the quotes into to[size]. *ret_len is the whole length, even if the text
  * does not fit. Returns NULL, or the position of an invalid escape. */
@@ -254,7 +285,7 @@ static __attribute__((noinline)) int string_rest(struct kvs_json_reader *r, cons
     const char *from = r->at;
     int escapes = 0, high = 0;
 
-    for (; p < r->end; p = skip_plain(p + 1, r->end)) {
+    for (; p < r->end; p = skip_plain(skip_quotes(p + 1, r->end, &escapes), r->end)) {
         uint8_t c = class_of((unsigned char)*p);
 
         if (KVS_LIKELY(c == PLAIN)) {
@@ -473,14 +504,19 @@ static int skip(struct kvs_json_reader *r, const struct kvs_json_value *v, uint3
     }
 }
 
+static inline int is_scalar(const struct kvs_json_reader *r, const struct kvs_json_value *v)
+{
+    return r->wrong == NULL && v->type != KVS_JSON_OBJECT && v->type != KVS_JSON_ARRAY;
+}
+
 int kvs_json_skip(struct kvs_json_reader *r, const struct kvs_json_value *v)
 {
-    return skip(r, v, KVS_JSON_DEPTH_MAX);
+    return is_scalar(r, v) ? 0 : skip(r, v, KVS_JSON_DEPTH_MAX);
 }
 
 int kvs_json_skip_document(struct kvs_json_reader *r, const struct kvs_json_value *v)
 {
-    return skip(r, v, KVS_JSON_DOCUMENT_DEPTH_MAX);
+    return is_scalar(r, v) ? 0 : skip(r, v, KVS_JSON_DOCUMENT_DEPTH_MAX);
 }
 
 int kvs_json_end(struct kvs_json_reader *r)
