@@ -8,6 +8,29 @@
 
 #include "client_private.h"
 
+#define JSON "application/json"
+
+/* ---- forms ----------------------------------------------------------------------------------- */
+
+struct answer answer_lean(struct kvs_slice body)
+{
+    const char *end = body.len == 0 ? NULL : memchr(body.ptr, '\n', body.len);
+    size_t len = end == NULL ? 0 : (size_t)(end + 1 - body.ptr); /* no JSON is an error later */
+
+    return (struct answer){kvs_slice(len == 0 ? "" : body.ptr, len),
+                           len == 0 ? kvs_slice("", 0) : kvs_slice(end + 1, body.len - len)};
+}
+
+struct answer answer_of(const struct record *rec)
+{
+    const char *type = rec->r.item.content_type;
+
+    if (type != NULL && strncmp(type, KVS_MEDIA_LEAN, strlen(KVS_MEDIA_LEAN)) == 0) {
+        return answer_lean(kvs_buf_slice(&rec->body));
+    }
+    return (struct answer){.json = kvs_buf_slice(&rec->body)};
+}
+
 /* ---- problem documents ----------------------------------------------------------------------- */
 
 static const char *member(struct record *rec, const json_t *o, const char *name)
@@ -122,22 +145,39 @@ static uint32_t change_named(struct kvs_slice kind)
     return n;
 }
 
-static int item_member(struct record *rec, struct kvs_item *item, struct kvs_slice name,
-                       const struct kvs_json_value *v)
+/* Takes the value that a `size` announces. */
+static int read_attached(struct answer *a, const struct kvs_json_value *v, struct kvs_item *item)
 {
-    const struct {
-        const char *name, *coded;
-        struct kvs_slice *to;
-    } BYTES[] = {{"key", "key_base64", &item->key},
-                 {"partition_key", "partition_key_base64", &item->partition_key},
-                 {"value", "value_base64", &item->value}};
+    uint64_t size;
 
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(BYTES); i++) {
-        int coded = kvs_slice_eq_str(name, BYTES[i].coded);
+    if (v->type != KVS_JSON_NUMBER || kvs_u64_parse(v->text, &size) != 0 || size > a->values.len) {
+        return KVS_EPEER;
+    }
+    item->value = kvs_slice(a->values.ptr, size);
+    item->content_type = item->content_type == NULL ? JSON : item->content_type;
+    a->values = kvs_slice(a->values.ptr + size, a->values.len - size);
+    return 0;
+}
 
-        if (coded || kvs_slice_eq_str(name, BYTES[i].name)) {
-            return read_bytes(rec, v, coded, BYTES[i].to);
-        }
+static const char *content_type_keep(struct record *rec, struct kvs_slice type)
+{
+    return kvs_slice_eq_str(type, JSON) ? JSON : record_text(rec, type);
+}
+
+static int item_member(struct record *rec, struct answer *a, struct kvs_item *item,
+                       struct kvs_slice name, const struct kvs_json_value *v)
+{
+    if (kvs_slice_eq_str(name, "key") || kvs_slice_eq_str(name, "key_base64")) {
+        return read_bytes(rec, v, name.len > strlen("key"), &item->key);
+    }
+    if (kvs_slice_eq_str(name, "partition_key") || kvs_slice_eq_str(name, "partition_key_base64")) {
+        return read_bytes(rec, v, name.len > strlen("partition_key"), &item->partition_key);
+    }
+    if (kvs_slice_eq_str(name, "value") || kvs_slice_eq_str(name, "value_base64")) {
+        return read_bytes(rec, v, name.len > strlen("value"), &item->value);
+    }
+    if (kvs_slice_eq_str(name, "size") && a->values.ptr != NULL) {
+        return read_attached(a, v, item);
     }
     if (kvs_slice_eq_str(name, "expires_at")) {
         item->expires_at_ms = number_of(v);
@@ -150,7 +190,7 @@ static int item_member(struct record *rec, struct kvs_item *item, struct kvs_sli
     } else if (v->type == KVS_JSON_STRING && kvs_slice_eq_str(name, "version")) {
         item->version = record_text(rec, v->text);
     } else if (v->type == KVS_JSON_STRING && kvs_slice_eq_str(name, "content_type")) {
-        item->content_type = record_text(rec, v->text);
+        item->content_type = content_type_keep(rec, v->text);
     }
     return 0;
 }
@@ -168,12 +208,13 @@ static int read_selected(struct kvs_json_reader *r, struct kvs_item *item)
         begin++;
     }
     item->value = kvs_slice(begin, (size_t)(r->at - begin));
-    item->content_type = "application/json";
+    item->content_type = JSON;
     return 0;
 }
 
 /* Reads the members of an object whose opening bracket was already read. */
-static int read_item(struct record *rec, struct kvs_json_reader *r, struct kvs_item *item)
+static int read_item(struct record *rec, struct answer *a, struct kvs_json_reader *r,
+                     struct kvs_item *item)
 {
     const char *begin = r->at - 1;
     struct kvs_json_value v;
@@ -188,18 +229,20 @@ static int read_item(struct record *rec, struct kvs_json_reader *r, struct kvs_i
             rc = read_selected(r, item);
             continue;
         }
-        rc = kvs_json_read(r, &v) != 0 ? KVS_EPEER : item_member(rec, item, name, &v);
+        rc = kvs_json_read(r, &v) != 0 ? KVS_EPEER : item_member(rec, a, item, name, &v);
         if (rc == 0 && kvs_json_skip(r, &v) != 0) {
             rc = KVS_EPEER;
         }
     }
     if (is_selected) {
-        item->content_type = "application/json"; /* whatever the type of the whole value is */
+        item->content_type = JSON; /* whatever the type of the whole value is */
     }
-    if (item->change != 0 && item->partition_key.ptr == NULL) {
-        item->partition_key = item->key; /* changes omit a partition key that equals the key */
+    if (item->partition_key.ptr == NULL) {
+        item->partition_key = item->key; /* changes and the lean form omit it if they are equal */
     }
-    item->json = kvs_slice(begin, (size_t)(r->at - begin));
+    if (a->values.ptr == NULL) {
+        item->json = kvs_slice(begin, (size_t)(r->at - begin));
+    }
     return rc != 0 ? rc : more < 0 ? KVS_EPEER : 0;
 }
 
@@ -212,10 +255,10 @@ int answer_item(struct record *rec, struct kvs_slice json)
     if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
         return KVS_EPEER;
     }
-    return read_item(rec, &r, &rec->r.item);
+    return read_item(rec, &(struct answer){.json = json}, &r, &rec->r.item);
 }
 
-static int read_items(struct record *rec, struct kvs_json_reader *r)
+static int read_items(struct record *rec, struct answer *a, struct kvs_json_reader *r)
 {
     struct kvs_item *items = NULL;
     size_t count = 0, cap = 0;
@@ -225,7 +268,7 @@ static int read_items(struct record *rec, struct kvs_json_reader *r)
 
     while ((more = kvs_json_element(r, &n)) > 0) {
         if (count == cap) {
-            size_t larger = cap == 0 ? 64 : cap * 2;
+            size_t larger = cap == 0 ? 128 : cap * 2;
             struct kvs_item *to = kvs_arena_alloc(&rec->arena, larger * sizeof *to);
 
             if (to == NULL) {
@@ -240,7 +283,7 @@ static int read_items(struct record *rec, struct kvs_json_reader *r)
         if (kvs_json_read(r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
             return KVS_EPEER;
         }
-        rc = read_item(rec, r, &items[count]);
+        rc = read_item(rec, a, r, &items[count]);
         if (rc != 0) {
             return rc;
         }
@@ -251,7 +294,7 @@ static int read_items(struct record *rec, struct kvs_json_reader *r)
     return more < 0 ? KVS_EPEER : 0;
 }
 
-int answer_page(struct record *rec, struct kvs_slice json)
+int answer_page(struct record *rec, struct answer a)
 {
     struct kvs_json_reader r;
     struct kvs_json_value v;
@@ -259,7 +302,7 @@ int answer_page(struct record *rec, struct kvs_slice json)
     uint32_t n = 0;
     int more, rc = 0, has_items = 0;
 
-    kvs_json_begin(&r, json, &rec->arena);
+    kvs_json_begin(&r, a.json, &rec->arena);
     if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
         return KVS_EPEER;
     }
@@ -270,7 +313,7 @@ int answer_page(struct record *rec, struct kvs_slice json)
         if (v.type == KVS_JSON_ARRAY &&
             (kvs_slice_eq_str(name, "items") || kvs_slice_eq_str(name, "changes"))) {
             has_items = 1;
-            rc = read_items(rec, &r);
+            rc = read_items(rec, &a, &r);
         } else if (v.type == KVS_JSON_NUMBER && kvs_slice_eq_str(name, "count")) {
             has_items = 1;
             rec->count = number_of(&v);
@@ -289,13 +332,13 @@ int answer_page(struct record *rec, struct kvs_slice json)
             return rc;
         }
     }
-    return more < 0 || kvs_json_end(&r) != 0 || !has_items ? KVS_EPEER : 0;
+    return more < 0 || kvs_json_end(&r) != 0 || !has_items || a.values.len > 0 ? KVS_EPEER : 0;
 }
 
 /* ---- results of a batch ---------------------------------------------------------------------- */
 
-static int line_member(struct record *rec, struct kvs_result *r, struct kvs_json_reader *reader,
-                       struct kvs_slice name, struct facts *f)
+static int line_member(struct record *rec, struct answer *a, struct kvs_result *r,
+                       struct kvs_json_reader *reader, struct kvs_slice name, struct facts *f)
 {
     struct kvs_json_value v;
     const char *begin;
@@ -307,7 +350,7 @@ static int line_member(struct record *rec, struct kvs_result *r, struct kvs_json
         return KVS_EPEER;
     }
     if (v.type == KVS_JSON_OBJECT && kvs_slice_eq_str(name, "item")) {
-        return read_item(rec, reader, &r->item);
+        return read_item(rec, a, reader, &r->item);
     }
     begin = reader->at - 1;
     if (kvs_json_skip(reader, &v) != 0) {
@@ -318,16 +361,15 @@ static int line_member(struct record *rec, struct kvs_result *r, struct kvs_json
     } else if (kvs_slice_eq_str(name, "status")) {
         r->status = (int32_t)(number_of(&v) % 1000);
         f->status = r->status;
-    } else if (r->item.json.ptr == NULL) {
-        return item_member(rec, &r->item, name, &v);
+    } else if (r->item.key.ptr == NULL) {
+        return item_member(rec, a, &r->item, name, &v);
     }
     return 0;
 }
 
-static int read_line(struct record *rec, struct kvs_slice line, struct kvs_result *r,
-                     struct facts *f)
+static int read_result(struct record *rec, struct answer *a, struct kvs_json_reader *reader,
+                       struct kvs_result *r, struct facts *f)
 {
-    struct kvs_json_reader reader;
     struct kvs_json_value v;
     struct kvs_slice name;
     uint32_t n = 0;
@@ -335,31 +377,38 @@ static int read_line(struct record *rec, struct kvs_slice line, struct kvs_resul
 
     *r = (struct kvs_result){.problem = "", .detail = "", .idempotency_key = ""};
     *f = (struct facts){.end = TRY_ANSWERED};
-    kvs_json_begin(&reader, line, &rec->arena);
-    if (kvs_json_read(&reader, &v) != 0 || v.type != KVS_JSON_OBJECT) {
+    if (kvs_json_read(reader, &v) != 0 || v.type != KVS_JSON_OBJECT) {
         return KVS_EPEER;
     }
-    while (rc == 0 && (more = kvs_json_member(&reader, &n, &name)) > 0) {
-        rc = line_member(rec, r, &reader, name, f);
+    while (rc == 0 && (more = kvs_json_member(reader, &n, &name)) > 0) {
+        rc = line_member(rec, a, r, reader, name, f);
     }
     return rc != 0 ? rc : more < 0 || r->status < 200 ? KVS_EPEER : 0;
 }
 
-int answer_lines(struct record *rec, struct kvs_slice lines, uint32_t count,
+/* The results are the elements of an array in the lean form, and otherwise follow each other. */
+int answer_lines(struct record *rec, struct answer a, uint32_t count,
                  struct kvs_result **ret_results, struct facts *ret_passing)
 {
     struct kvs_result *results = kvs_arena_alloc(&rec->arena, (count + 1) * sizeof *results);
-    const char *at = lines.ptr, *end = lines.ptr + lines.len;
+    int is_array = a.values.ptr != NULL;
+    struct kvs_json_reader reader;
+    struct kvs_json_value v;
     struct facts f;
+    uint32_t n = 0;
 
     *ret_passing = (struct facts){.end = TRY_ANSWERED};
     if (results == NULL) {
         return KVS_ENOMEM;
     }
+    kvs_json_begin(&reader, a.json.len == 0 ? kvs_slice("", 0) : a.json, &rec->arena);
+    if (is_array && (kvs_json_read(&reader, &v) != 0 || v.type != KVS_JSON_ARRAY)) {
+        return KVS_EPEER;
+    }
     for (uint32_t i = 0; i < count; i++) {
-        const char *stop = at == end ? NULL : memchr(at, '\n', (size_t)(end - at));
-        int rc = stop == NULL ? KVS_EPEER
-                              : read_line(rec, kvs_slice(at, (size_t)(stop - at)), &results[i], &f);
+        int rc = is_array && kvs_json_element(&reader, &n) <= 0
+                     ? KVS_EPEER
+                     : read_result(rec, &a, &reader, &results[i], &f);
 
         if (rc != 0) {
             return rc;
@@ -368,10 +417,12 @@ int answer_lines(struct record *rec, struct kvs_slice lines, uint32_t count,
             *ret_passing = f;
         }
         results[i].fate = f.outcome; /* as reported by the server; see complete() in batch.c */
-        at = stop + 1;
+    }
+    if (is_array && kvs_json_element(&reader, &n) != 0) {
+        return KVS_EPEER;
     }
     *ret_results = results;
-    return at == end ? 0 : KVS_EPEER;
+    return kvs_json_end(&reader) == 0 && a.values.len == 0 ? 0 : KVS_EPEER;
 }
 
 void answer_complete(struct kvs_result *r, const struct kvs_result *whole, int is_read,

@@ -2,8 +2,8 @@
  *
  * Many operations in one call; see kvs/client.h.
  *
- * The operations are first written as lines of text. If there is a map, the lines of each partition
- * form a part, and the parts are sent to their leaders in parallel. A part that is too long for one
+ * The operations are first written as lines of text. If there is a map, the lines for each server or
+ * partition form a part, and the parts are sent in parallel. A part that is too long for one
  * request is sent in several, one after the other, because its operations must take effect in
  * order. If one of these requests fails as a whole, the following ones are not sent. Gets that did
  * not fit into a response are the *rest* of its request, and are sent again before the next one.
@@ -11,7 +11,7 @@
  * The call has one idempotency key, from which the keys of its requests are derived. If the caller
  * repeats the same operations with the same key, the requests must be the same as before, with or
  * without a map. So the partitions are those before any split; see "Repeating a batch" in
- * protocol.md. */
+ * protocol.md. A key that this file makes says which of them share a part. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -21,9 +21,14 @@
 #define REQUEST_BYTES_MAX (KVS_BATCH_BODY_SIZE_MAX - 4096u)
 #define REST_BYTES_MAX    "33554432" /* of a response; the largest item fits, even in base64 */
 #define KEY_SIZE_MAX      96u        /* a suffix is added; the result has at most 128 bytes */
+#define LINE_SIZE_USUAL   128u       /* without its value */
+#define GROUPS_MARK       ".by-"
+#define GROUPS_MAX        64u /* letters that follow it */
 #define END               UINT32_MAX
 
-enum form { FORM_WHOLE, FORM_SPLIT };
+/* Grouped: the key ends with a letter for each partition, and those with the same letter share a
+ * part. With a single letter, all do. */
+enum form { FORM_WHOLE, FORM_SPLIT, FORM_GROUPED };
 
 /* How the form of a batch is recorded: at the end of a key that this file makes, or else as the
  * condition of a delete, with a version that no item has. */
@@ -64,6 +69,7 @@ struct batch {
     struct line *lines; /* [count] */
     uint32_t count, flags, acks, left, single;
     enum form form;
+    const char *groups;  /* for FORM_GROUPED: the letters, within `key` */
     uint32_t root_count; /* with `seed`, of the table when the batch was divided */
     uint64_t seed;
     struct kvs_slice kept_indexes; /* see single_start; valid until the lines are written */
@@ -192,14 +198,40 @@ static int remember(struct call *call, struct part *p, struct kvs_result *newer)
     return 0;
 }
 
+/* The lean form omits the keys of a get. */
+static int names_add(struct record *rec, const struct part *p, struct kvs_result *results)
+{
+    const struct batch *b = p->batch;
+    uint32_t line = p->from;
+
+    for (uint32_t i = 0; i < p->count; i++, line = b->lines[line].next) {
+        const struct line *l = &b->lines[line];
+        struct kvs_slice names = {b->text.ptr + l->place, l->at - l->place};
+        struct kvs_item *item = &results[i].item;
+
+        if (!l->is_read || item->value.ptr == NULL || item->key.ptr != NULL) {
+            continue;
+        }
+        if (record_keep(rec, &names) != 0) {
+            return KVS_ENOMEM;
+        }
+        item->partition_key = kvs_slice(names.ptr, l->place_len);
+        item->key = kvs_slice(names.ptr + l->place_len, names.len - l->place_len);
+    }
+    return 0;
+}
+
 static int read_lines(struct call *call)
 {
     struct part *p = call->data;
     struct kvs_buf *body = &call->record->body, old = p->answer;
     struct kvs_result *results;
     struct facts passing;
-    int rc = answer_lines(call->record, kvs_buf_slice(body), p->count, &results, &passing);
+    int rc = answer_lines(call->record, answer_of(call->record), p->count, &results, &passing);
 
+    if (rc == 0) {
+        rc = names_add(call->record, p, results);
+    }
     if (rc == 0 && p->results != NULL) {
         rc = remember(call, p, results);
     }
@@ -324,6 +356,17 @@ static void key_of_request(const struct part *p, char key[128])
     const struct batch *b = p->batch;
     uint32_t i = 0;
 
+    if (b->form == FORM_GROUPED) {
+        /* Parts have no partition in common, so their first requests can have the same key. It is
+         * serial, so the server need not claim it. */
+        int len = (int)(b->groups - b->key) - (int)strlen(GROUPS_MARK);
+
+        (void)snprintf(key, 128, "%.*s.%d.%x", len, b->key, p->partition, p->number);
+        if (p->number == 0) {
+            key[len] = '\0';
+        }
+        return;
+    }
     do {
         (void)snprintf(key, 128, "%s.%d.%x.%x", b->key, p->partition, p->number, i);
     } while (p->partition >= 0 &&
@@ -426,6 +469,7 @@ static void send_more(struct part *p)
         call_key(call, key);
     }
     call_header(call, "Content-Type", "application/x-ndjson");
+    call_header(call, "Accept", KVS_MEDIA_LEAN);
     call->body.ptr = take_lines(p, &call->record->arena, &call->body.len);
     call->no_memory |= call->body.ptr == NULL;
     p->number += p->rest == 0;
@@ -460,13 +504,22 @@ static int can_split(const struct call *call)
     return t != NULL && t->known;
 }
 
-/* Divides the lines into parts, one for each partition. A whole batch is a single part, which may
+/* The part of a partition. A group has that of its first one. */
+static uint32_t part_of(const struct batch *b, uint32_t root)
+{
+    if (b->form != FORM_GROUPED) {
+        return root;
+    }
+    return (uint32_t)(strchr(b->groups, b->groups[root % strlen(b->groups)]) - b->groups);
+}
+
+/* Divides the lines into parts, one for each partition or group. A whole batch is a single part, which may
  * go to any server; that server distributes the operations. */
 static void split(struct call *call)
 {
     struct batch *b = call->data;
     const struct table *t = map_table(&call->client->map, call->table);
-    int whole = b->form == FORM_WHOLE;
+    int whole = b->form == FORM_WHOLE || (b->form == FORM_GROUPED && b->groups[1] == '\0');
     uint32_t part_count;
 
     if (!whole && !can_split(call)) {
@@ -494,9 +547,9 @@ static void split(struct call *call)
     }
     for (uint32_t i = 0; i < b->count; i++) {
         struct kvs_slice place = {b->text.ptr + b->lines[i].place, b->lines[i].place_len};
-        struct part *p =
-            &b->parts[whole || b->lines[i].is_wrong ? 0
-                                                    : kvs_hash_bucket(place, b->seed, part_count)];
+        struct part *p = &b->parts[whole || b->lines[i].is_wrong
+                                       ? 0
+                                       : part_of(b, kvs_hash_bucket(place, b->seed, part_count))];
 
         if (b->lines[i].is_wrong) {
             continue;
@@ -558,19 +611,73 @@ static int has_mark(const char *key, enum form form)
     return len > mark_len && strcmp(key + len - mark_len, FORMS[form].mark) == 0;
 }
 
-static void choose_form(struct call *call)
+/* The letters at the end of the key, or NULL. */
+static const char *groups_in(const char *key)
+{
+    const char *mark = strrchr(key, '.');
+
+    if (mark == NULL || strchr(key, '~') == NULL ||
+        strncmp(mark, GROUPS_MARK, strlen(GROUPS_MARK)) != 0) {
+        return NULL;
+    }
+    return mark[strlen(GROUPS_MARK)] == '\0' ? NULL : mark + strlen(GROUPS_MARK);
+}
+
+/* Gives the partitions with the same leader the same letter, and appends these to the key. Returns
+ * 0 if there are too many. */
+static int groups_append(struct batch *b, const struct table *t)
+{
+    static const char LETTERS[GROUPS_MAX + 1] =
+        "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_";
+    uint32_t each = t->partition_count / t->root_count, count = 1;
+    char groups[GROUPS_MAX + 1] = "";
+    size_t len = strlen(b->key);
+
+    for (uint32_t i = 1; i < t->root_count; i++) {
+        count = t->leaders[(size_t)i * each] == t->leaders[0] ? count : t->root_count;
+    }
+    if (count > GROUPS_MAX) {
+        return 0;
+    }
+    for (size_t i = 0; i < count; i++) {
+        size_t first = 0;
+
+        while (t->leaders[first * each] != t->leaders[i * each]) {
+            first++;
+        }
+        groups[i] = LETTERS[first];
+    }
+    return snprintf(b->key + len, sizeof b->key - len, GROUPS_MARK "%s", groups) > 0;
+}
+
+/* Ends the key that this file has made with the form of the batch. */
+static void form_append(struct call *call)
 {
     struct batch *b = call->data;
     size_t len = strlen(b->key);
 
+    if (!can_split(call) || !groups_append(b, map_table(&call->client->map, call->table))) {
+        (void)snprintf(b->key + len, sizeof b->key - len, "%s", FORMS[b->form].mark);
+    }
+    call->record->r.idempotency_key = record_text(call->record, kvs_slice_str(b->key));
+}
+
+static void choose_form(struct call *call)
+{
+    struct batch *b = call->data;
+    int is_whole = b->single || (b->flags & KVS_BATCH_ALL_OR_NONE) != 0;
+
     b->form = can_split(call) ? FORM_SPLIT : FORM_WHOLE;
-    if (b->single || (b->flags & KVS_BATCH_ALL_OR_NONE) != 0 || has_mark(b->key, FORM_WHOLE)) {
+    if (!is_whole && !call->has_key) {
+        form_append(call);
+    }
+    b->groups = groups_in(b->key);
+    if (is_whole || has_mark(b->key, FORM_WHOLE)) {
         b->form = FORM_WHOLE;
     } else if (has_mark(b->key, FORM_SPLIT)) {
         b->form = FORM_SPLIT;
-    } else if (!call->has_key) {
-        (void)snprintf(b->key + len, sizeof b->key - len, "%s", FORMS[b->form].mark);
-        call->record->r.idempotency_key = record_text(call->record, kvs_slice_str(b->key));
+    } else if (b->groups != NULL) {
+        b->form = FORM_GROUPED;
     } else if (call->retry.write) {
         record_form(b);
         return;
@@ -611,10 +718,24 @@ static void put_line(struct batch *b, const struct kvs_op *op, struct line *l)
     l->len = b->text.len - l->at;
 }
 
+/* A guess, so that the text is not copied several times while it grows. */
+static void text_reserve(struct batch *b, const struct kvs_op *ops)
+{
+    size_t size = 0;
+
+    for (uint32_t i = 0; i < b->count && size < REQUEST_BYTES_MAX; i++) {
+        size_t len = ops[i].value.len <= KVS_VALUE_SIZE_MAX ? ops[i].value.len : 0;
+
+        size += LINE_SIZE_USUAL + len + len / 4;
+    }
+    (void)kvs_buf_reserve(&b->text, size);
+}
+
 static int write_down(struct batch *b, const char *table, const struct kvs_op *ops)
 {
     struct record *rec = b->call->record;
 
+    text_reserve(b, ops);
     for (uint32_t i = 0; i < b->count; i++) {
         int rc = op_check(rec, table, &ops[i]);
 

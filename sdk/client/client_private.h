@@ -89,15 +89,23 @@ int record_keep(struct record *rec, struct kvs_slice *bytes);
  * does not name one; ret_leader may be NULL. */
 void answer_problem(struct record *rec, struct kvs_slice json, struct facts *f,
                     const char **ret_leader);
+/* A successful response; see "The lean form" in protocol.md. */
+struct answer {
+    struct kvs_slice json;
+    struct kvs_slice values; /* those that are not read yet; ptr is NULL unless it is lean */
+};
+/* The response that the record has received. */
+struct answer answer_of(const struct record *rec);
+struct answer answer_lean(struct kvs_slice body);
 /* Reads a page: {"items":[..],"next":".."}, or the same with "changes" or "count".
  * Returns 0, KVS_EPEER or KVS_ENOMEM. */
-int answer_page(struct record *rec, struct kvs_slice json);
+int answer_page(struct record *rec, struct answer a);
 /* Reads an item in the form of JSON into the result. Returns 0, KVS_EPEER or KVS_ENOMEM. */
 int answer_item(struct record *rec, struct kvs_slice json);
-/* Reads the results of `count` operations, one JSON object per line, into an array in the arena of
+/* Reads the results of `count` operations, which are NDJSON or lean, into an array in the arena of
  * rec. *ret_passing is the first failure that may be temporary; its `status` is 0 if there is none.
  */
-int answer_lines(struct record *rec, struct kvs_slice lines, uint32_t count,
+int answer_lines(struct record *rec, struct answer a, uint32_t count,
                  struct kvs_result **ret_results, struct facts *ret_passing);
 /* Adds to the result of a line what is known about the request that contained it. */
 void answer_complete(struct kvs_result *r, const struct kvs_result *whole, int is_read,
@@ -425,7 +433,7 @@ struct wire {
     struct link *links;
     uint32_t unsent_count;  /* calls that links have got since the last mux_flush */
     struct kvs_buf request; /* the last request that was written */
-    char in[32768];         /* for received bytes */
+    char in[65536];         /* for received bytes */
 };
 
 /* Whether the attempt must not connect to this address of its server. */

@@ -86,7 +86,7 @@ static int read_results(struct call *call)
     const struct kvs_result **all = kvs_arena_alloc(&rec->arena, count * sizeof *all);
     struct kvs_result *results;
     struct facts passing;
-    int rc = answer_lines(rec, kvs_buf_slice(&rec->body), count, &results, &passing);
+    int rc = answer_lines(rec, answer_of(rec), count, &results, &passing);
 
     if (rc != 0 || all == NULL) {
         return rc != 0 ? rc : KVS_ENOMEM;

@@ -9,10 +9,12 @@
 /* Beside a longer value, the rest of a line may not fit into a batch. */
 #define VALUE_TEXT_MAX (KVS_BATCH_BODY_SIZE_MAX - (1u << 20))
 
-static void put_text(struct kvs_buf *b, const char *name, const char *value)
+static inline void put_text(struct kvs_buf *b, const char *name, const char *value)
 {
     if (value != NULL) {
-        kvs_buf_printf(b, ",\"%s\":", name);
+        kvs_buf_append_str(b, ",\"");
+        kvs_buf_append_str(b, name);
+        kvs_buf_append_str(b, "\":");
         kvs_json_str(b, kvs_slice_str(value));
     }
 }
@@ -79,7 +81,9 @@ void line_write(struct kvs_buf *b, const char *table, const struct kvs_op *op,
                                         "add", "patch", "patch", "check"};
     char ttl[32];
 
-    kvs_buf_printf(b, "{\"op\":\"%s\",", NAMES[op->kind]);
+    kvs_buf_append_str(b, "{\"op\":\"");
+    kvs_buf_append_str(b, NAMES[op->kind]);
+    kvs_buf_append_str(b, "\",");
     kvs_json_bytes_member(b, "key", op->key);
     if (op->partition_key.ptr != NULL) {
         kvs_buf_append_str(b, ",");

@@ -82,7 +82,7 @@ static void changes_path(struct call *call, const char *table, const struct kvs_
 static int read_page(struct call *call)
 {
     call->record->r.next = NULL;
-    return answer_page(call->record, kvs_buf_slice(&call->record->body));
+    return answer_page(call->record, answer_of(call->record));
 }
 
 /* A bound that does not apply must not select all items. */
@@ -135,6 +135,9 @@ int page_start(struct kvs_client *c, const char *table, const struct kvs_query *
                                         q->partition_key.len);
     }
     call->read = read_page;
+    if (q->without_json) {
+        call_header(call, "Accept", KVS_MEDIA_LEAN);
+    }
     if (kind == PAGE_CHANGES) {
         changes_path(call, table, q, cursor);
     } else {
@@ -455,7 +458,7 @@ int kvs_watch(struct kvs_client *c, const char *table, const struct kvs_query *q
     int rc;
 
     taken.prefix = kvs_slice(NULL, 0);
-    taken.without_values = 0;
+    taken.without_values = taken.without_json = 0;
     taken.page_bytes = taken.timeout_ms = 0;
     if (memcmp(&taken, &(struct kvs_query){.index = NULL}, sizeof taken) != 0) {
         return KVS_EINVAL;

@@ -50,6 +50,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct kvs_slice text = kvs_slice(data + (size > 0), size - (size > 0));
     struct kvs_result *results;
     struct facts f = {.end = TRY_ANSWERED, .status = 500};
+    struct answer answer =
+        size > 0 && (data[0] & 4) != 0 ? answer_lean(text) : (struct answer){.json = text};
     const char *leader;
 
     switch (size == 0 ? 0 : data[0] % 4) {
@@ -58,14 +60,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         touch(kvs_slice_str(leader));
         break;
     case 1:
-        if (answer_page(rec, text) == 0) {
+        if (answer_page(rec, answer) == 0) {
             for (size_t i = 0; i < rec->r.item_count; i++) {
                 touch_item(&rec->r.items[i]);
             }
         }
         break;
     case 2:
-        if (answer_lines(rec, text, 2, &results, &f) == 0) {
+        if (answer_lines(rec, answer, 2, &results, &f) == 0) {
             touch_item(&results[1].item);
         }
         break;

@@ -17,7 +17,7 @@
 
 #include "client_private.h"
 
-#define BODY_SIZE_MAX 8192u /* the kernel takes this much in one call, including the headers */
+#define BODY_SIZE_MAX (256u << 10) /* beside a larger body, the time of libcurl does not matter */
 
 struct conn {
     struct conn *next, **at; /* links in `idle` of its server, or in `closed` */
@@ -27,6 +27,7 @@ struct conn {
     int fd;            /* -1 if it was closed */
     int kept;          /* it has been used before */
     uint64_t idle_since_ms;
+    struct kvs_slice unsent; /* the end of the body of the call */
     struct reply reply;
 };
 
@@ -126,12 +127,14 @@ int plain_takes(const struct call *call)
 {
     const struct server *s = call->asked;
 
-    return call->partition_key.ptr != NULL && (call->flags & CALL_FRESH) == 0 &&
-           call->body.len <= BODY_SIZE_MAX && strncmp(s->url, "http://", 7) == 0 &&
-           (s->plain == NULL || !s->plain->odd);
+    int is_for_items =
+        call->partition_key.ptr != NULL || (call->table != NULL && call->read != NULL);
+
+    return is_for_items && (call->flags & CALL_FRESH) == 0 && call->body.len <= BODY_SIZE_MAX &&
+           strncmp(s->url, "http://", 7) == 0 && (s->plain == NULL || !s->plain->odd);
 }
 
-static void write_request(struct kvs_buf *b, const struct call *call)
+static void write_head(struct kvs_buf *b, const struct call *call)
 {
     kvs_buf_clear(b);
     kvs_buf_append_str(b, call->verb);
@@ -151,9 +154,48 @@ static void write_request(struct kvs_buf *b, const struct call *call)
     }
     if (call->body.ptr != NULL) {
         kvs_buf_printf(b, "Content-Length: %zu\r\n\r\n", call->body.len);
-        kvs_buf_append(b, call->body.ptr, call->body.len);
     } else {
         kvs_buf_append_str(b, "\r\n");
+    }
+}
+
+/* Sets the events to wait for. Returns 0 or -1. */
+static int conn_watch(struct conn *k)
+{
+    struct epoll_event e = {.events = k->unsent.len > 0 ? EPOLLIN | EPOLLOUT : EPOLLIN,
+                            .data.u64 = wire_tag_conn(k)};
+
+    return epoll_ctl(k->client->wire.epoll, EPOLL_CTL_MOD, k->fd, &e);
+}
+
+/* Sends the head, and as much of the body as the kernel takes. Returns 0 or -1. */
+static int send_first(struct conn *k, const struct kvs_buf *head, struct kvs_slice body)
+{
+    struct iovec pieces[] = {{head->ptr, head->len}, {(void *)(uintptr_t)body.ptr, body.len}};
+    ssize_t n = sendmsg(k->fd, &(struct msghdr){.msg_iov = pieces, .msg_iovlen = 2},
+                        MSG_NOSIGNAL | MSG_DONTWAIT);
+
+    if (n < (ssize_t)head->len) {
+        return -1;
+    }
+    k->unsent.len = head->len + body.len - (size_t)n;
+    if (k->unsent.len == 0) {
+        return 0;
+    }
+    k->unsent.ptr = body.ptr + body.len - k->unsent.len;
+    return conn_watch(k);
+}
+
+/* If the connection has failed, receiving notices that. A response may have arrived before. */
+static void send_rest(struct conn *k)
+{
+    ssize_t n = send(k->fd, k->unsent.ptr, k->unsent.len, MSG_NOSIGNAL | MSG_DONTWAIT);
+
+    if (n > 0) {
+        k->unsent = kvs_slice(k->unsent.ptr + n, k->unsent.len - (size_t)n);
+    }
+    if (k->unsent.len == 0) {
+        (void)conn_watch(k); /* changing a registration needs no memory, so it cannot fail */
     }
 }
 
@@ -164,9 +206,9 @@ static int conn_ask(struct conn *k, struct call *call)
     struct kvs_buf *b = &k->client->wire.request;
 
     conn_unlink(k);
-    write_request(b, call);
+    write_head(b, call);
     if ((k->kept && wire_now_ms() - k->idle_since_ms > CLIENT_IDLE_MS_MAX) || b->failed ||
-        send(k->fd, b->ptr, b->len, MSG_NOSIGNAL | MSG_DONTWAIT) != (ssize_t)b->len) {
+        send_first(k, b, call->body) != 0) {
         conn_close(k);
         return 0;
     }
@@ -230,7 +272,7 @@ static void answered(struct conn *k)
     struct call *call = k->call;
 
     call->facts = (struct facts){.end = TRY_ANSWERED, .status = k->reply.status};
-    if (k->reply.keeps) {
+    if (k->reply.keeps && k->unsent.len == 0) {
         conn_rest(k);
     } else {
         conn_close(k);
@@ -248,6 +290,9 @@ void plain_event(struct conn *k)
 
     if (k->fd < 0) {
         return;
+    }
+    if (k->unsent.len > 0) {
+        send_rest(k);
     }
     n = recv(k->fd, c->wire.in, sizeof c->wire.in, MSG_DONTWAIT);
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) {

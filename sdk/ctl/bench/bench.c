@@ -136,7 +136,7 @@ static int start(struct request *rq)
         return start_batch(rq);
     }
     if (rq->step == STEP_SCAN) {
-        struct kvs_query q = {.start = op.key, .page_items = SCAN_ITEMS};
+        struct kvs_query q = {.start = op.key, .page_items = SCAN_ITEMS, .without_json = 1};
 
         return kvs_page_start(b->ctl->client, b->table, &q, NULL, on_done, rq);
     }

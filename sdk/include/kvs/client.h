@@ -348,7 +348,7 @@ int kvs_item_start(struct kvs_client *c, const char *table, const struct kvs_op 
  * delete of a missing item has the result KVS_ENOTFOUND, but does not fail it. */
 #define KVS_BATCH_ALL_OR_NONE 1u
 
-/* Runs operations on one table. They are divided by partition and sent in parallel. Operations on
+/* Runs operations on one table. They are divided by server and sent in parallel. Operations on
  * the same partition take effect in order. Size and count are not limited, because a batch is split
  * into requests that the server accepts, unless KVS_BATCH_ALL_OR_NONE is set.
  *
@@ -379,7 +379,12 @@ struct kvs_query {
     /* For a compound index, instead of eq: values for its first members, "a", "b", .., NULL. The
      * range or prefix applies to the member after those. */
     const char *const *eq_list;
-    uint64_t reserved[1]; /* must be 0 */
+    __extension__ union {
+        /* 1: the member `json` of the items is not needed. Their values then travel as they are
+         * stored, which is faster, above all for binary ones. */
+        uint32_t without_json;
+        uint64_t reserved[1]; /* so that the size is the same on all machines */
+    };
 };
 
 /* Iterates over items. The iterator requests the next page while you process the current one. A
@@ -416,7 +421,7 @@ enum kvs_change {
  * order. kvs_iter_next waits for the next change without a time limit, or returns NULL after
  * query->timeout_ms if that is set. After an error the next call continues at the same change.
  *
- * query   uses only prefix, without_values, page_bytes and timeout_ms
+ * query   uses only prefix, without_values, without_json, page_bytes and timeout_ms
  * cursor  from kvs_iter_cursor; "start": all items, then their changes; NULL: from now on. With
  *         NULL, kvs_watch blocks until a server has returned the current position, so no later
  *         write is missed. If no server does, the first kvs_iter_next returns the error.

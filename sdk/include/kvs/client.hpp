@@ -335,10 +335,11 @@ class items
     explicit items(kvs_iter *take) : it_(take, kvs_iter_end)
     {
     }
-    items(kvs_client *c, const std::string &table, const kvs_query &query) : items(nullptr)
+    items(kvs_client *c, const std::string &table, kvs_query query) : items(nullptr)
     {
         kvs_iter *it;
 
+        query.without_json = 1;
         if (int rc = kvs_iter_begin(c, table.c_str(), &query, &it); rc != 0) {
             throw error(rc, "out of memory");
         }
@@ -653,6 +654,7 @@ class table
             kvs_result *raw;
 
             q.page_items = limit;
+            q.without_json = 1;
             (void)kvs_page_run(c_, name_.c_str(), &q, cursor.c_str(), &raw);
             return result(raw);
         }));
@@ -710,6 +712,7 @@ class table
         }
         q.prefix = prefix.empty() ? bytes{} : slice(prefix);
         q.timeout_ms = static_cast<std::uint64_t>(timeout.count());
+        q.without_json = 1;
         if (int rc =
                 kvs_watch(c_, name_.c_str(), &q, cursor.empty() ? nullptr : cursor.c_str(), &it);
             rc != 0) {

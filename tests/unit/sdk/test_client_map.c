@@ -274,6 +274,11 @@ static void test_map__endpoints__forms(void **state)
     assert_int_equal(rc, KVS_EACCES);
 }
 
+static struct answer as_json(const char *text)
+{
+    return (struct answer){.json = kvs_slice_str(text)};
+}
+
 /* A page with binary keys and values, absent and empty values, and unknown members. */
 static void test_answer__page__items(void **state)
 {
@@ -282,12 +287,12 @@ static void test_answer__page__items(void **state)
 
     (void)state;
     assert_int_equal(
-        answer_page(rec, kvs_slice_str(
-                             "{\"new\":[{}],\"items\":["
-                             "{\"key\":\"a\\u0000\",\"value_base64\":\"AP8=\",\"version\":\"1-2\","
-                             "\"expires_at\":77,\"indexes\":{\"x\":[1]}},"
-                             "{\"key_base64\":\"/w==\",\"value\":\"\",\"expires_at\":null},"
-                             "{\"key\":\"c\"}],\"next\":\"n\"}")),
+        answer_page(rec,
+                    as_json("{\"new\":[{}],\"items\":["
+                            "{\"key\":\"a\\u0000\",\"value_base64\":\"AP8=\",\"version\":\"1-2\","
+                            "\"expires_at\":77,\"indexes\":{\"x\":[1]}},"
+                            "{\"key_base64\":\"/w==\",\"value\":\"\",\"expires_at\":null},"
+                            "{\"key\":\"c\"}],\"next\":\"n\"}")),
         0);
     assert_int_equal(rec->r.item_count, 3);
     assert_string_equal(rec->r.next, "n");
@@ -317,15 +322,15 @@ static void test_answer__lines__results(void **state)
     struct facts passing;
 
     (void)state;
-    assert_int_equal(answer_lines(rec, kvs_slice_str(LINES), 3, &results, &passing), 0);
+    assert_int_equal(answer_lines(rec, as_json(LINES), 3, &results, &passing), 0);
     assert_string_equal(results[0].item.version, "1-9");
     assert_int_equal(results[0].item.expires_at_ms, 5);
     assert_string_equal(results[1].problem, "precondition_failed");
     assert_int_equal(results[1].fate, KVS_FATE_NOT_APPLIED);
     assert_int_equal(passing.status, 503);
-    assert_int_equal(answer_lines(rec, kvs_slice_str(LINES), 4, &results, &passing), KVS_EPEER);
-    assert_int_equal(answer_lines(rec, kvs_slice_str(LINES), 2, &results, &passing), KVS_EPEER);
-    assert_int_equal(answer_lines(rec, kvs_slice_str("{}\n"), 1, &results, &passing), KVS_EPEER);
+    assert_int_equal(answer_lines(rec, as_json(LINES), 4, &results, &passing), KVS_EPEER);
+    assert_int_equal(answer_lines(rec, as_json(LINES), 2, &results, &passing), KVS_EPEER);
+    assert_int_equal(answer_lines(rec, as_json("{}\n"), 1, &results, &passing), KVS_EPEER);
     kvs_result_free(&rec->r);
 }
 
