@@ -89,7 +89,8 @@ json_t *shown_error(const struct kvs_result *r)
 json_t *shown_value(const struct kvs_item *item)
 {
     const char *type = item->content_type == NULL ? "" : item->content_type;
-    char digits[256] = "";
+    json_t *bytes;
+    char *digits;
 
     if (strncmp(type, "text/", 5) == 0) {
         return json_stringn(item->value.ptr, item->value.len);
@@ -97,10 +98,16 @@ json_t *shown_value(const struct kvs_item *item)
     if (strcmp(type, "application/json") == 0) {
         return json_pack("{s:s%}", "json", item->value.ptr, item->value.len);
     }
-    for (size_t i = 0; i < item->value.len && i < 100; i++) {
+    digits = calloc(2 * item->value.len + 1, 1);
+    if (digits == NULL) {
+        abort();
+    }
+    for (size_t i = 0; i < item->value.len; i++) {
         (void)snprintf(digits + 2 * i, 3, "%02x", (unsigned char)item->value.ptr[i]);
     }
-    return json_pack("{s:s}", "bytes", digits);
+    bytes = json_pack("{s:s}", "bytes", digits);
+    free(digits);
+    return bytes;
 }
 
 static json_t *shown(const struct kvs_result *r, uint32_t kind)

@@ -55,6 +55,7 @@ class Servers:
         self.forms: dict[str, str] = {}  # of batches, by idempotency key
         self.has_map = not situation.get("map_later")
         self.is_split = False
+        self.leader: str = situation.get("leader", "a")
         self.listeners: dict[str, asyncio.Server] = {}
         self.ports: dict[str, int] = {}
         self.advertised: dict[str, int] = {}
@@ -249,6 +250,8 @@ class Servers:
         elif "json" in what:
             headers.append("Content-Type: application/json")
             body = json.dumps(what["json"])
+        elif "lean" in what:
+            headers.append("Content-Type: application/vnd.kvs.lean")
         elif "lines" in what:
             headers.append("Content-Type: application/x-ndjson")
             body = "".join(map(self.result_line, what["lines"]))
@@ -258,7 +261,7 @@ class Servers:
             headers += ["KVS-Partition: 0", "KVS-Request-Id: r1"]
             if status < 400 and not any(h.startswith("ETag") for h in headers):
                 headers.append('ETag: "1-5"')
-        data = body.encode()
+        data = what.get("lean") or body.encode()
         head = [f"HTTP/1.1 {status} X", f"Content-Length: {len(data)}", *headers]
         return "\r\n".join([*head, "", ""]).encode() + data
 
@@ -274,7 +277,7 @@ class Servers:
         return self.failed_over.is_set()
 
     async def map_answer(self, name: str, path: str) -> Json:
-        leader = self.situation.get("leader", "a")
+        leader = self.leader
         is_gone = self.has_failed and name == leader
         if is_gone or name == self.situation.get("map_hangs"):
             return self.answers["silent"]
@@ -307,7 +310,8 @@ class Servers:
         if "when_full" in self.situation:
             table["when_full"] = self.situation["when_full"]
         partitions = [
-            {"table": 1, "partition": i, "leader": leader} for i in range(count)
+            {"table": 1, "partition": i, "leader": leader[i % len(leader)]}
+            for i in range(count)
         ]
         if self.failed_over.is_set() or self.situation.get("a_is_fenced"):
             servers[0]["state"] = "fenced"

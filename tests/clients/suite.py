@@ -19,7 +19,7 @@ import tomllib
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
-from generated import mixed
+from generated import lean, mixed
 from servers import Json, Request, Servers
 
 TIMEOUT = 20000  # ms; for calls that should end earlier
@@ -103,6 +103,7 @@ async def play(situation: Json, answers: Json, ask: Ask) -> list[str]:
     if "then" in situation:
         servers.has_map = not situation.get("map_lost")
         servers.is_split = situation.get("split_later", False)
+        servers.leader = situation.get("leader_later", servers.leader)
         key = got[-1].get("key") if isinstance(got[-1], dict) else None
         calls = with_text(situation["then"], "$key", key or "")
         got += await ask(client | {"calls": calls})
@@ -189,8 +190,10 @@ async def main() -> bool:
     options = parse_arguments()
     name = "live.toml" if options.live else "situations.toml"
     table = tomllib.loads((pathlib.Path(__file__).parent / name).read_text("utf-8"))
-    if options.live:
-        seed = int(os.environ.get("KVS_SEED", 1))
+    seed = int(os.environ.get("KVS_SEED", 1))
+    if not options.live:
+        table["situation"] += lean.situations(seed)
+    else:
         mix = seed, "null" not in options.without
         table["situation"] += [
             odd_texts(seed),
