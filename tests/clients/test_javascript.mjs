@@ -223,6 +223,16 @@ test('integers beyond 2^53 are exact, also next to a long text', () => {
   assert.equal(fromJson(toJson(value)).n, value.n);
 });
 
+test('a long integer is found wherever it is', () => {
+  for (let pad = 0; pad < 40; pad++) {
+    for (const n of [2n ** 53n + 1n, -(2n ** 70n)]) {
+      const id = '7'.repeat(pad);
+      for (const value of [n, [id, n], { [id]: n }, [pad, n, 1]])
+        assert.deepEqual(fromJson(' '.repeat(pad % 3) + toJson(value)), value);
+    }
+  }
+});
+
 test('a value that fits no index is refused', async () => {
   await assert.rejects(
     client.table('t').put('odd', { total: '7' }),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-import { Buffer } from 'node:buffer';
+import { Buffer, isUtf8 } from 'node:buffer';
 import type { ConnectionOptions as TlsOptions } from 'node:tls';
 import { TextDecoder, TextEncoder } from 'node:util';
 
@@ -11,7 +11,7 @@ import { useTextClasses } from './text.js';
 
 export * from './common.js';
 
-useTextClasses({ TextEncoder, TextDecoder, Buffer });
+useTextClasses({ TextEncoder, TextDecoder, Buffer, isUtf8 });
 
 /** Creates a client. It connects on the first call.
  *

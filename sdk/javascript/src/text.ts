@@ -10,10 +10,12 @@ interface Classes {
   ) => { decode(data: Uint8Array): string };
   /** Several times as fast, where it exists. */
   Buffer?: typeof Buffer;
+  isUtf8?: (data: Uint8Array) => boolean;
 }
 
-function makeCodecs({ TextEncoder, TextDecoder, Buffer }: Classes) {
+function makeCodecs({ TextEncoder, TextDecoder, Buffer, isUtf8 }: Classes) {
   return {
+    isUtf8,
     bufferOf:
       Buffer &&
       ((data: Uint8Array) =>
@@ -40,7 +42,8 @@ export const fromUtf8 = (data: Uint8Array): string =>
 
 /** Returns undefined if the bytes are not UTF-8. */
 export function fromValidUtf8(data: Uint8Array): string | undefined {
-  const { strict } = getCodecs();
+  const { strict, isUtf8 } = getCodecs();
+  if (isUtf8?.(data) === false) return undefined; // an exception is slow
   try {
     return strict.decode(data);
   } catch {

@@ -27,11 +27,21 @@ export function writerFor(old: Item | null): JsonWriter {
   if (!/\d[.eE]|-0/.test(json)) return toJson; // integers are exact
   try {
     const { value } = old;
+    if (isWrittenAs(value, json)) return toJson;
     const numbers = new Numbers(json, value);
     return (changed) => numbers.encode(changed);
   } catch (e) {
     if (e instanceof SyntaxError) return toJson; // reading the value throws it again
     throw e;
+  }
+}
+
+/** Whether the usual encoder gives each number the text that it has. */
+function isWrittenAs(value: unknown, json: string): boolean {
+  try {
+    return toJson(value) === json;
+  } catch {
+    return false; // a number is beyond the range of a double
   }
 }
 

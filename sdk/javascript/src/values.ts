@@ -347,22 +347,31 @@ export const parseWithLiterals = (text: string): unknown =>
 /** Integers with fewer digits are exact as doubles. */
 const LONG_DIGITS = 16;
 
-/** Whether so many digits follow each other. It skips what cannot be a part of
- * them, so it is several times as fast as a pattern. */
-function hasLongNumber(text: string): boolean {
-  for (let last = LONG_DIGITS - 1; last < text.length;) {
-    let at = last;
-    while ((text.charCodeAt(at) - 48) >>> 0 < 10) {
-      if (last - --at === LONG_DIGITS) return true;
-    }
-    last = at + LONG_DIGITS;
+function isDigit(text: string, at: number): boolean {
+  const code = text.charCodeAt(at);
+  return code >= 48 && code <= 57;
+}
+
+/** Whether valid JSON may have an integer with so many digits. It skips what
+ * cannot be a part of one, so it is several times as fast as a pattern. */
+function hasLongInteger(text: string): boolean {
+  for (let at = LONG_DIGITS - 1; at < text.length; at += LONG_DIGITS) {
+    if (!isDigit(text, at)) continue;
+    let before = at - 1;
+    while (isDigit(text, before)) before--;
+    while (isDigit(text, at)) at++;
+    if (at - before <= LONG_DIGITS) continue;
+    // Ids in strings, and fractions, have other neighbours. Beyond the ends of
+    // the text, charAt returns '', which every string includes.
+    const mayBegin = ':,[- \t\r\n'.includes(text.charAt(before));
+    if (mayBegin && ',]} \t\r\n'.includes(text.charAt(at))) return true;
   }
   return false;
 }
 
 export function fromJson(text: string): any {
   const rounded = JSON.parse(text); // so what follows sees only valid JSON
-  if (!hasLongNumber(text)) return rounded;
+  if (!hasLongInteger(text)) return rounded;
   const marked = markNumbers(
     text,
     (number) => /^-?\d+$/.test(number) && !Number.isSafeInteger(Number(number)),
