@@ -30,7 +30,7 @@ NEEDS = {
         GET /v1/outages, GET /v1/configuration, GET /v1/nodes/{id}/snapshot, GET /v1/jobs, GET /v1/jobs/{id}, GET /v1/quorum,
         GET /v1/tables/{table}/items/{key}, GET /v1/tables/{table}/items, POST /v1/tables/{table}/batch/read,
         GET /v1/tables/{table}/indexes/{index}/items, GET /v1/tables/{table}/backup, GET /v1/tables/{table}/changes,
-        POST /v1/tables/{table}/backup/pause, POST /v1/transactions/read,
+        POST /v1/tables/{table}/backup/pause, POST /v1/transactions/read, GET /v1/tables/{table}/live,
         POST /v1/tables/{table}/backup, DELETE /v1/tables/{table}/backup, POST /v1/tables/{table}/procedures/{procedure}/read,
         GET /v1/tables/{table}/keys/layouts, POST /v1/tables/{table}/keys/describe, POST /v1/tables/{table}/keys/check,
         GET /v1/config, GET /v1/config/applications, GET /v1/config/{application}/{profile},

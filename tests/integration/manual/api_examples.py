@@ -38,6 +38,7 @@ EXAMPLES = {
                                 """{"table": "notes", "op": "put", "key": "owl", "value": "grey"}]'"""),
     "transactions.read": ("", """--json '[{"table": "notes", "op": "get", "key": "owl"}]'"""),
     "items.changes": ("?after=start", ""),
+    "items.live": ("", ""),
     "procedures.run": ("?partition_key=bank", "-d 'alice bob 0'"),
     "procedures.read": ("?partition_key=bank", "-d 'alice bob'"),
     "keys.load": ("", "--data-binary @step"),
@@ -84,7 +85,7 @@ PAIRED = ("quorum.add", "quorum.transfer", "nodes.remove", "quorum.remove")
 SECURED = ("tokens.create", "tokens.list", "tokens.change", "tokens.delete", "host.whoami", "cluster.archives",
            "host.encryption", "host.rewrite", "tables.archive")
 # The other examples run between these, in the order of /openapi.json.
-RUN_FIRST = ["events.list", "items.put", "items.get", "items.patch", "items.list", "items.query", "items.changes",
+RUN_FIRST = ["events.list", "items.put", "items.get", "items.patch", "items.list", "items.query", "items.changes", "items.live",
              "backup.begin", "items.batch", "items.read", "transactions.commit", "transactions.read",
              "tables.get", "tables.list",
              "metadata.get", "cluster.get", "cluster.can_stop", "nodes.list", "nodes.get",

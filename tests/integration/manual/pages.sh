@@ -77,6 +77,7 @@ value_is visits ann apples
 run_page errors
 grep -q table_not_found "$work/out" || fail "errors.md: $(cat "$work/out")"
 
+run_page live
 run_page changes
 grep -qE 'fence [0-9]+' "$work/out" || fail "changes.md: no fence: $(cat "$work/out")"
 eventually grep -q copied posts.ndjson

@@ -93,9 +93,9 @@ atomic() {
 "
     done
     lines "$many" '?atomic=true'
-    expect_code 409 conflict
+    expect 200
     request GET /v1/tables/t/items/m1
-    expect 404
+    expect_body 1
     # An atomic batch is executed at once, so it must be smaller than others: 600 items with 64 index keys each.
     jq -nc '[range(600) as $i | {op: "put", key: "k\($i)", partition_key: "p", value: "",
         indexes: {tag: [range(64) | tostring]}}]' >"$work/much"

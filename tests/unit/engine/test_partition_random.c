@@ -85,6 +85,46 @@ static int has_key(const struct partition_cursor *c, const struct state *s,
     return found;
 }
 
+/* Ranks and twins must agree with a cursor through the whole index, in any range. */
+static void range_compare(struct partition *p, uint32_t read, struct cursor_range range)
+{
+    struct kvs_slice owner =
+        partition_key_of(KEYS - 1).len > 0 ? partition_key_of(KEYS - 1) : key_of(KEYS - 1);
+    struct range_count ranked = {.portion = 1};
+    uint64_t count = 0, owned = 0, undecided = 0, now_ms = world_now(&m->w);
+    struct partition_cursor c;
+
+    for (partition_seek_range(p, &range, read, now_ms, &c); c.valid; partition_next(&c)) {
+        count += !c.rests;
+        owned += !c.rests && kvs_slice_eq(c.item.partition_key, owner);
+        undecided += c.undecided;
+    }
+    if (partition_count_range(p, &range, read, now_ms, &ranked)) {
+        assert_int_equal(ranked.count, count);
+        assert_int_equal(undecided, 0);
+    }
+    range.owner = owner;
+    for (range.source = SOURCE_TWIN; range.source <= SOURCE_NAMESAKE; range.source++) {
+        for (partition_seek_range(p, &range, read, now_ms, &c); c.valid; partition_next(&c)) {
+            owned -= !c.rests;
+        }
+    }
+    assert_int_equal(owned, 0);
+}
+
+static void ranges_compare(struct partition *p, uint32_t read, uint32_t secondary_id)
+{
+    const struct cursor_range all = {.secondary_id = secondary_id};
+    struct partition_cursor c;
+
+    range_compare(p, read, all);
+    partition_seek_range(p, &all, read, world_now(&m->w), &c);
+    for (uint32_t n = 0; c.valid && n < 3; n++, partition_next(&c)) {
+        range_compare(p, read, (struct cursor_range){secondary_id, .high = c.position});
+        range_compare(p, read, (struct cursor_range){secondary_id, .after = c.position});
+    }
+}
+
 static void look_at_index(struct partition *p, const struct state *states, uint32_t read,
                           const struct secondary_def *def)
 {
@@ -133,10 +173,12 @@ static void look_at(struct partition *p, const struct state *states, uint32_t re
     }
     if (m->w.conf.index == m->w.btree->ops) {
         look_at_list(p, states, read);
+        ranges_compare(p, read, 0);
     }
     for (uint32_t i = 0; i < m->w.conf.secondary_count; i++) {
         if (partition_secondary_state(p, m->w.defs[i].id) == 2) {
             look_at_index(p, states, read, &m->w.defs[i]);
+            ranges_compare(p, read, m->w.defs[i].id);
         }
     }
 }

@@ -239,6 +239,14 @@ METHODS = {
     ],
     "items.query": [
         lambda i, _: http(
+            "GET",
+            f"{ORDERS}/indexes/titles/items?count=true&group_by=$.title&{EXAMINES}",
+        ),
+        lambda i, _: http(
+            "GET",
+            f"{ORDERS}/indexes/titles/items?" + "&".join(f"in={n}" for n in range(32)),
+        ),
+        lambda i, _: http(
             "GET", f"{ORDERS}/indexes/titles/items?count=true&{EXAMINES}"
         ),
         lambda i, _: http(
@@ -279,6 +287,10 @@ METHODS = {
     "items.changes": [
         lambda i, _: http("GET", f"{LARGE}/changes?after=start&prefix=largest&{MOST}"),
         lambda i, _: http("GET", f"{ORDERS}/changes?after=start&{MOST}"),
+    ],
+    "items.live": [
+        lambda i, _: http("GET", f"{LARGE}/live?prefix=largest&{MOST}"),
+        lambda i, _: http("GET", f"{ORDERS}/live?index=titles&select=$&{MOST}"),
     ],
     "procedures.run": [
         lambda i, p: http(

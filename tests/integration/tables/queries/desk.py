@@ -20,8 +20,8 @@ ORDERS = {"<": operator.lt, ">=": operator.ge, "==": operator.eq}
 
 
 class Table:
-    def __init__(self, server, name="desk"):
-        self.server, self.path = server, "/v1/tables/" + name
+    def __init__(self, server, name="desk", fraction=float):
+        self.server, self.path, self.fraction = server, "/v1/tables/" + name, fraction
 
     def ask(self, method, path, body=None, headers=(), **query):
         """Returns the status, the JSON or None, and the headers."""
@@ -35,7 +35,11 @@ class Table:
             response = c.getresponse()
             text = response.read()
         is_json = "json" in response.getheader("Content-Type", "")
-        return response.status, json.loads(text) if is_json else None, response.headers
+        return (
+            response.status,
+            json.loads(text, parse_float=self.fraction) if is_json and text else None,
+            response.headers,
+        )
 
     def served(self, method, path, body=None, headers=(), **query):
         """Repeats a request while the server asks for that."""

@@ -14,8 +14,8 @@
  *
  * A client that is interrupted within a page repeats the cursor before it, but keeps the items that
  * it has got. So that it learns when they are deleted, the position of their partition must be in
- * that cursor already. That is why the copy of a partition begins with a page that only finds this
- * position. A live query needs none, because its pages are used whole. */
+ * that cursor already. That is why a page ends with finding the position of the next partition that
+ * has items, instead of copying any. A live query needs none, because its pages are used whole. */
 #include "api/changes/changes.h"
 
 #define LOOK_MS 5000u /* how often to check that replicas are in touch with their leaders */
@@ -128,7 +128,7 @@ static struct kvs_task *part_of_loop(struct gather *g, uint32_t loop)
 
 static int needs_placing(const struct feed *f)
 {
-    if (f->is_live || f->is_away || (f->is_first && f->form == FORM_PAGE)) {
+    if (f->is_live || f->is_away || (f->is_first && f->form == FORM_PAGE && !is_page_full(f))) {
         return 0;
     }
     return f->copying < f->part_count && f->parts[f->copying].from_now;
@@ -139,7 +139,9 @@ static void visit(struct feed *f, enum feed_phase phase)
     uint32_t n = 0;
 
     phase_enter(f, phase);
-    f->is_placing = phase == FEED_LOOK && needs_placing(f);
+    if (!f->is_away) {
+        f->is_placing = phase == FEED_LOOK && needs_placing(f);
+    }
     f->is_woken = 0;
     for (uint32_t i = 0; i < f->share_count; i++) {
         struct feed_share *sh = &f->shares[i];
@@ -234,7 +236,8 @@ static void visited(struct kvs_task *task)
     struct feed *f = KVS_CONTAINER_OF(task, struct feed, visited);
     int turns = copy_turns(f);
 
-    if (turns && f->phase == FEED_LOOK && feed_fault(f) == FEED_OK && !is_page_full(f)) {
+    if (turns && f->phase == FEED_LOOK && feed_fault(f) == FEED_OK &&
+        (!is_page_full(f) || needs_placing(f))) {
         visit(f, FEED_LOOK);
     } else if (f->phase == FEED_SETTLE && !turns && all_rest(f) && !f->is_woken &&
                !feed_has_news(f) && !is_over(f)) {

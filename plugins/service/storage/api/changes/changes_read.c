@@ -39,8 +39,10 @@ static uint64_t room_of(const struct feed_share *sh)
 
 static int is_full(const struct feed_share *sh)
 {
-    return sh->fault != FEED_OK || sh->out.len >= room_of(sh) ||
-           (sh->looked >= VISIT_BYTES && !sh->is_within_unit);
+    if (sh->fault != FEED_OK || sh->feed->is_placing) {
+        return sh->fault != FEED_OK;
+    }
+    return sh->out.len >= room_of(sh) || (sh->looked >= VISIT_BYTES && !sh->is_within_unit);
 }
 
 struct taker {
@@ -303,6 +305,7 @@ static void take_items(struct feed_share *sh, struct feed_part *d, struct partit
         return;
     }
     taker_begin(&k, sh, d, p);
+    k.reader.room = f->is_placing ? 0 : k.reader.room;
     for (uint32_t i = 0; i < scope->span_count && is_all; i++) {
         struct cursor_range range = {.secondary_id = scope->secondary_id,
                                      .low = scope->spans[i].low,
@@ -312,8 +315,9 @@ static void take_items(struct feed_share *sh, struct feed_part *d, struct partit
         is_all = partition_copy_on(p, range, now_ms, f->copied, &k.reader);
     }
     f->copied->is_all = (uint32_t)is_all;
+    k.reader.room = f->is_placing ? sh->room : k.reader.room;
     taker_end(sh, &k);
-    d->steps++;
+    d->steps += !f->is_placing;
 }
 
 static void wait_for_turn(struct feed_share *sh);
@@ -487,7 +491,7 @@ static void share_run(struct feed_share *sh)
         struct feed_part *d = sh->parts[(sh->first + sh->done) % sh->count];
         uint64_t before = d->at.offset + d->steps;
 
-        if (feed_is_later(d)) {
+        if (feed_is_later(d) || (sh->feed->is_placing && !feed_is_copying(d))) {
             sh->done++;
             continue;
         }
@@ -500,7 +504,7 @@ static void share_run(struct feed_share *sh)
             share_enter(sh, SHARE_RESUMED);
             return;
         }
-        if (d->at.offset + d->steps == before) {
+        if (d->at.offset + d->steps == before || sh->feed->is_placing) {
             read_finish(sh);
             unit_leave(sh);
             sh->done++;
