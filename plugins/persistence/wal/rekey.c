@@ -209,6 +209,10 @@ int wal_rekey(void *self, struct kvs_rekey *rekey, struct kvs_error *err)
 
     kvs_buf_init(&v.names, w->host, &wal_memory);
     turn_take(w); /* no segment is being created or renamed meanwhile */
+    if (rewrites(&v) && atomic_load(&w->open) && w->is_loss_unknown && !w->dirty &&
+        !damage_remains(w)) {
+        (void)manifest_write(w); /* a server without replicas has no append that would do this */
+    }
     rc = rewrites(&v) && journal_is_writable(w) ? journal_rewrite(&v) : 0;
     if (rc != 0) {
         v.rc = kvs_err(err, rc, "cannot begin a new journal file: %s", kvs_code_text(rc));
