@@ -13,6 +13,8 @@
 #define WORK_TO_READ_BYTE 16u
 #define WORK_TO_USE_BYTE  4u
 
+#define SEARCHED_SIZE_MAX 4096u /* in a larger value, a path usually reads less than a search */
+
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 struct parsed_forms {
@@ -153,6 +155,7 @@ static int value_patch(struct arena_job *a, const struct parsed_forms *p, uint64
     struct parsed checked;
 
     if (p->patch_format == PATCH_MERGE) {
+        list_grow(j, &merged, value->len + p->patch.len);
         merge_apply(j, &merged, *value, p->patch);
         *value = list_text(&merged);
     } else if (patch_apply(j, &p->operations, size_max, value) && p->may_deepen &&
@@ -238,6 +241,36 @@ static enum forms_outcome apply(struct arena_job *a, const struct parsed_forms *
     return j->has_stopped ? failure_of(a, ret) : FORMS_DONE;
 }
 
+/* Whether an escape in valid JSON stands for a character of this string. */
+static int may_escape(struct kvs_slice value, struct kvs_slice string)
+{
+    const char *end = end_of(value);
+
+    for (const char *p = value.ptr; (p = memchr(p, '\\', (size_t)(end - p))) != NULL; p += 2) {
+        char bytes[4] = {p[1]};
+        size_t len;
+
+        if (p[1] == 'u' &&
+            kvs_json_unescape(kvs_slice(p, strlen("\\u0000")), bytes, sizeof bytes, &len) != 0) {
+            return 1; /* a surrogate */
+        }
+        if ((p[1] == 'u' || p[1] == '/') && memchr(string.ptr, bytes[0], string.len) != NULL) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Most values fail a filter that compares with a string, and do not have that anywhere. */
+static int lacks_required(const struct filter *f, struct kvs_slice value, enum text_state state)
+{
+    if (f->required.ptr == NULL || state == TEXT_UNKNOWN || value.len > SEARCHED_SIZE_MAX) {
+        return 0;
+    }
+    return !text_contains(value, f->required) &&
+           (state == TEXT_COMPACT || !may_escape(value, f->required));
+}
+
 enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
                                struct kvs_slice value, enum text_state state, uint64_t size_max,
                                struct forms_result *ret)
@@ -245,7 +278,10 @@ enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *par
     enum forms_outcome outcome;
     struct arena_job a;
 
-    *ret = (struct forms_result){.state = state};
+    *ret = (struct forms_result){.state = state, .cost = value.len};
+    if (lacks_required(&parsed->filter, value, state)) {
+        return FORMS_UNMATCHED;
+    }
     arena_job_init(&a, arena, WORK_MAX);
     outcome = apply(&a, parsed, value, size_max, ret);
     ret->cost = cost_of(&a, value.len > ret->patched.len ? value.len : ret->patched.len);

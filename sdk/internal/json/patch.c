@@ -8,8 +8,9 @@
 
 #include "editor.h"
 
-#define MOVED_PER_WORK 8u  /* memmove is faster than reading JSON */
-#define SHOWN_SIZE_MAX 120 /* of a pointer in an error */
+#define MOVED_PER_WORK 8u   /* memmove is faster than reading JSON */
+#define GROWTH_SIZE    256u /* most patches add less, and then the value is not copied again */
+#define SHOWN_SIZE_MAX 120  /* of a pointer in an error */
 
 static const char *const KINDS[] = {"add",       "remove", "replace", "move", "copy", "test",
                                     "increment", "set",    "default", "min",  "max",  "merge",
@@ -388,6 +389,7 @@ int patch_apply(struct job *j, const struct patch *patch, size_t size_max, struc
     const struct operation *all = patch->operations.ptr;
     struct editor e = {.job = j, .size_max = size_max};
 
+    list_grow(j, &e.text, value->len + GROWTH_SIZE);
     list_append(j, &e.text, *value);
     for (size_t i = 0; i < patch->operations.size / sizeof *all && !j->has_stopped; i++) {
         e.operation = &all[i];

@@ -743,6 +743,42 @@ uint32_t paths_parse(struct job *j, struct kvs_slice text, const char *what, uin
     return j->has_stopped ? 0 : count;
 }
 
+/* An unpaired surrogate equals U+FFFD, although it is written differently. */
+static struct kvs_slice if_plain_string(const struct operand *o)
+{
+    if (o->kind != OPERAND_LITERAL || type_of(o->literal) != TYPE_STRING) {
+        return ABSENT;
+    }
+    return memchr(o->literal.ptr, '\\', o->literal.len) == NULL &&
+                   memchr(o->literal.ptr, 0xef, o->literal.len) == NULL
+               ? o->literal
+               : ABSENT;
+}
+
+static struct kvs_slice longer(struct kvs_slice a, struct kvs_slice b)
+{
+    return b.len > a.len ? b : a;
+}
+
+static struct kvs_slice required_find(const struct condition *c)
+{
+    struct kvs_slice found = ABSENT;
+
+    if (c->kind == CONDITION_COMPARES && c->orders == EQUAL &&
+        is_path(&c->left) != is_path(&c->right)) {
+        return longer(if_plain_string(&c->left), if_plain_string(&c->right));
+    }
+    for (const struct condition *part = c->first; c->kind == CONDITION_ALL && part != NULL;
+         part = part->next) {
+        found = longer(found, required_find(part));
+    }
+    for (const struct step *s = c->left.steps; c->kind == CONDITION_EXISTS && s != NULL;
+         s = s->next) {
+        found = step_is(s, STEP_FILTER) ? longer(found, required_find(s->filter)) : found;
+    }
+    return found;
+}
+
 int filter_parse(struct job *j, struct kvs_slice text, struct filter *ret)
 {
     struct parser p = parser_of(j, text, "filter");
@@ -753,6 +789,7 @@ int filter_parse(struct job *j, struct kvs_slice text, struct filter *ret)
     if (ret->condition == NULL) {
         return 0;
     }
+    ret->required = required_find(ret->condition);
     if (peek(&p) == '=') {
         return refuse(&p, "to compare two values, write ==");
     }

@@ -96,6 +96,9 @@ struct filter {
     struct condition *condition;
     struct operand *last_operand;
     int has_functions;
+    /* A string, with its quotes, that every value which passes contains; or ABSENT. It has no
+     * escape. */
+    struct kvs_slice required;
 };
 
 int filter_parse(struct job *j, struct kvs_slice text, struct filter *ret);

@@ -171,3 +171,31 @@ int member_seek(struct job *j, struct kvs_slice *object, struct kvs_slice name,
     }
     return 0;
 }
+
+/* Compares two of the bytes at many places at once. For a short text, memmem takes several times as
+ * long. */
+int text_contains(struct kvs_slice text, struct kvs_slice bytes)
+{
+    size_t last = bytes.len - 1, other = last > 2 ? last - 1 : last,
+           at = 0; /* quotes are everywhere */
+
+    for (; at + last + sizeof(vector) <= text.len; at += sizeof(vector)) {
+        vector seconds, others;
+
+        memcpy(&seconds, text.ptr + at + 1, sizeof seconds);
+        memcpy(&others, text.ptr + at + other, sizeof others);
+        for (uint64_t rest = mask_of((seconds == (signed char)bytes.ptr[1]) &
+                                     (others == (signed char)bytes.ptr[other]));
+             rest != 0; rest &= rest - 1) {
+            if (memcmp(text.ptr + at + __builtin_ctzll(rest), bytes.ptr, bytes.len) == 0) {
+                return 1;
+            }
+        }
+    }
+    for (; at + last < text.len; at++) {
+        if (text.ptr[at + 1] == bytes.ptr[1] && memcmp(text.ptr + at, bytes.ptr, bytes.len) == 0) {
+            return 1;
+        }
+    }
+    return 0;
+}

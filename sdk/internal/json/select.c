@@ -120,6 +120,24 @@ static struct kvs_slice function_call(struct walk *w, struct operand *o, struct 
                                                               "%" PRId64, number));
 }
 
+/* Most operands have only names, which need none of the bookkeeping of a walk. */
+static void operand_walk(struct walk *w, const struct step *first, struct kvs_slice value)
+{
+    const struct step *s = first;
+
+    for (; w->job->dialect == STRICT && step_is(s, STEP_NAME); s = s->next) {
+        struct kvs_slice object = value;
+
+        if (type_of(object) != TYPE_OBJECT || !member_seek(w->job, &object, s->name, &value)) {
+            return;
+        }
+    }
+    if (!takes_loose(s)) {
+        value = value_compact(w->job, s != first ? value_trim(w->job, value) : value);
+    }
+    walk_on(w, s, (struct match){.value = value});
+}
+
 /* Returns its values. A path from the root is followed only once in a document. */
 static const struct list *operand_find(struct walk *w, struct operand *o, struct kvs_slice current)
 {
@@ -138,10 +156,7 @@ static const struct list *operand_find(struct walk *w, struct operand *o, struct
     if (origin.ptr == NULL) {
         return &o->found;
     }
-    if (!takes_loose(o->steps)) {
-        origin = value_compact(w->job, origin);
-    }
-    walk_on(&inner, o->steps, (struct match){.value = origin});
+    operand_walk(&inner, o->steps, origin);
     if (o->kind == OPERAND_ROOT && w->job->dialect == VALKEY && found_count(&o->found) > 1) {
         o->found.size = 0;
     }
@@ -307,7 +322,7 @@ static void arithmetic_refuse(struct job *j, struct kvs_slice object, struct kvs
 static void name_miss(struct walk *w, const struct step *s, struct match at)
 {
     if (s->may_be_arithmetic) {
-        arithmetic_refuse(w->job, value_compact(w->job, at.value), s->name);
+        arithmetic_refuse(w->job, at.value, s->name);
     }
     if (w->purpose != TO_SET || s->is_listed) {
         return;

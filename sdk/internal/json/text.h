@@ -90,6 +90,9 @@ int element_seek(struct job *j, struct kvs_slice array, int64_t index, struct kv
 int member_seek(struct job *j, struct kvs_slice *object, struct kvs_slice name,
                 struct kvs_slice *ret);
 
+/* Whether the text has these bytes anywhere. They must be at least two. */
+int text_contains(struct kvs_slice text, struct kvs_slice bytes);
+
 /* ---- text.c ---------------------------------------------------------------------------------- */
 
 struct member {

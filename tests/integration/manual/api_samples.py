@@ -20,6 +20,7 @@ KEY_ID = "bf8bba13b1cb5f7f"
 SAMPLES: Json = {
     # Random values, addresses and paths
     "seed": "16279482538303910212", "cluster_id": "d06c6d619e76392555728fa2df2456ae", "incarnation": "3cb5f6abd4856a69",
+    "changes.id": "9BaTG8YcyuMTQaAZ2j4B-w",
     "next": "BLh-mz6H4DqRAQAAAAAAAAAAAQIAAAAAAAAAAAAAsTrIJ5c3OCHosDumr-0csbzzCECeOgFS", "crc32c": "d25fb624",
     "token": "kvs_qKE4CuNY1KpJU9qgbvyaZZL-...", "created": "2026-01-01", "changes.partition": 2,
     "endpoints": ["http://kvs-1:9200", "grpc://kvs-1:9300"], "archives.to": "/var/backups/kvs",

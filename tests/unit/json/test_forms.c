@@ -18,6 +18,7 @@ struct fixture {
     struct kvs_buf value, form;
     struct forms_result result;
     uint64_t size_max;
+    int lacks_memory; /* otherwise, each value is tried again as one that has been checked */
 };
 
 static int set_up(void **state)
@@ -72,7 +73,7 @@ static enum forms_outcome run(struct fixture *f, struct forms forms, struct kvs_
         return outcome;
     }
     outcome = forms_apply(&f->arena, parsed, value, TEXT_UNKNOWN, f->size_max, &f->result);
-    if (outcome != FORMS_TOO_COSTLY && outcome != FORMS_NO_MEMORY) {
+    if (outcome != FORMS_TOO_COSTLY && !f->lacks_memory) {
         struct forms_result again;
 
         assert_int_equal(
@@ -174,7 +175,12 @@ static void test_where__outside_the_grammar__is_refused_with_the_place(void **st
         "@.a-b == 1",
         "@.n == 1 &&",
         "@.n == '\\x'",
-        "length(@.n) == 1",
+        "length(@.n)",
+        "length(@.*) == 1",
+        "count(1) == 1",
+        "lower(@.n) == 1",
+        "match(@.n, @.n)",
+        "match(@.n, 'a') == true",
         "1 < @.n < 3",
         "@.n == 1 @.m",
     };
@@ -271,7 +277,7 @@ static void test_patch__each_operation__gives_its_result_or_does_not_fit(void **
          "{`m`:-2}"},
         {"[{`op`:`increment`,`path`:`/n`,`value`:2}]", NULL},
         {"[{`op`:`increment`,`path`:`/l`,`value`:1}]", NULL},
-        {"[{`op`:`increment`,`path`:`/none/m`,`value`:1}]", NULL},
+        {"[{`op`:`increment`,`path`:`/n/m`,`value`:1}]", NULL},
         {"[{`op`:`add`,`path`:`/l/3`,`value`:1}]", NULL},
         {"[{`op`:`remove`,`path`:`/l/01`}]", NULL},
         {"[{`op`:`replace`,`path`:`/none`,`value`:1}]", NULL},
@@ -357,7 +363,8 @@ static void test_forms__nth_allocation_fails__say_so(void **state)
     enum forms_outcome outcome = FORMS_NO_MEMORY;
     uint64_t nth = 0;
 
-    forms.where = kvs_slice_str("@.a[?@ == 2] && @.b != 'x'");
+    forms.where = kvs_slice_str("@.a[?@ == 2] && !match(@.b, 'x+')");
+    f->lacks_memory = 1;
     forms.select = kvs_slice_str("$.a,$.c");
     kvs_mock_split_arenas(f->mock);
     while (outcome == FORMS_NO_MEMORY) {

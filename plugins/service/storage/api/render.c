@@ -251,12 +251,12 @@ struct kvs_slice render_lean_members(struct kvs_buf *b, struct partition *p,
     if (item->expires_at_ms != 0) {
         put_number(b, ",\"expires_at\":", item->expires_at_ms);
     }
-    partition_item_indexes(p, item, put_index, &x);
-    kvs_buf_append_str(b, x.last != NULL ? "]}" : "");
-    if (selected.ptr != NULL) {
+    if (selected.ptr != NULL) { /* finding its keys in the indexes would take as long as all else */
         put_number(b, ",\"size\":", selected.len);
         return selected;
     }
+    partition_item_indexes(p, item, put_index, &x);
+    kvs_buf_append_str(b, x.last != NULL ? "]}" : "");
     if (with_value) {
         put_size(b, item->value, content_type_of(item));
         return item->value;

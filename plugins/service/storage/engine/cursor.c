@@ -4,9 +4,7 @@
  * partition_cursor in partition.h. */
 #include "partition_private.h"
 
-#define LINE_SIZE        64u
-#define FETCHED_COUNT    2u /* so many steps ahead */
-#define FETCHED_SIZE_MAX 1024u
+#define FETCHED_COUNT 2u /* so many steps ahead */
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
@@ -31,26 +29,17 @@ static void entry_fetch(struct partition_cursor *c)
 static void item_fetch(struct partition_cursor *c)
 {
     const struct entry *e = c->next_items.entry;
-    const char *it;
 
-    if (e == NULL) {
-        return;
+    if (e != NULL) {
+        item_prefetch(c->secondary != 0 ? e->item : c->next_items.entry, c->fetched_size);
+        place_step(c, &c->next_items);
     }
-    it = c->secondary != 0 ? (const void *)e->item : e;
-    for (uint32_t at = 0; it != NULL && at < c->fetched_size; at += LINE_SIZE) {
-        __builtin_prefetch(it + at);
-    }
-    place_step(c, &c->next_items);
 }
 
 /* Neighbours in an index lie far apart in memory, so a walk would mostly wait for that. */
 static void fetching_begin(struct partition_cursor *c, uint32_t reads_values)
 {
-    const struct partition *p = c->p;
-    uint64_t size =
-        LINE_SIZE + (reads_values && p->item_count > 0 ? p->live_bytes / p->item_count : 1);
-
-    c->fetched_size = size < FETCHED_SIZE_MAX ? (uint32_t)size : FETCHED_SIZE_MAX;
+    c->fetched_size = reads_values ? prefetch_size(c->p) : LINE_SIZE + 1;
     c->next_items = c->at;
     if (c->secondary != 0) {
         c->next_entries = c->at;

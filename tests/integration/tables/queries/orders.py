@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Orders with partition keys, and a model of the queries that cover them."""
 from desk import Table
+from harness import until
 
 INDEXES = [
     {"name": "state", "path": "$.state,$.n", "type": "string,number"},
@@ -29,8 +30,12 @@ class Orders:
                 }
                 operation.update(op="put", json=self.items[name])
             operations.append(operation)
-        results = self.table.served("POST", "/batch", operations)[1]
-        assert {r["status"] for r in results} <= {201, 204, 404}
+
+        def is_written():
+            results = self.table.served("POST", "/batch", operations)[1]
+            return {r["status"] for r in results} <= {201, 204, 404}
+
+        until("the writes", is_written)
 
     def draw_query(self):
         rng = self.rng

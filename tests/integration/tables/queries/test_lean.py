@@ -47,6 +47,7 @@ def plain(row: Json) -> Json:
         elif isinstance(row.get(name), str):
             row[name] = row[name].encode()
     if "json" in row:
+        row.pop("indexes", None)
         row["value"] = json.dumps(row.pop("json"), separators=(",", ":")).encode()
     if "status" in row or row.get("partition_key") == row.get("key"):
         row.pop("partition_key", None)

@@ -180,6 +180,8 @@ def test_functions_on_compact_and_spaced_values(t):
     check("length(@.s) == count(@.a[*])", lambda v: len(v["s"]) == len(v["a"]))
     check("value(@.a[*]) == 0", lambda v: len(v["a"]) == 1)
     check("@.a[-2] == 0 && length(@) == 2", lambda v: len(v["a"]) == 2)
+    for s in [v["s"] for v in values.values()][:30]:
+        check(f"@.s == {json.dumps(s)} && @.a", lambda v: v["s"] == s)
     for _ in range(60):
         pattern = draw_pattern(rng)
         check(
