@@ -365,7 +365,8 @@ static enum outcome early_take(struct limits *ls)
                     "a change of %s follows a transaction that is dated later, and of which the "
                     "archive may have only a part. If the cluster still runs, try again when the "
                     "archive has caught up. Otherwise, restore with --at %s or earlier",
-                    moment_text(ctl, barred_ms), moment_text(ctl, barred_ms - 1));
+                    moment_text(ctl, barred_ms),
+                    moment_text(ctl, earlier(barred_ms - 1, ls->lowest_ms)));
     }
     for (struct limit *l = ls->tables; l < ls->tables + ls->count; l++) {
         for (size_t n = 1; n <= left_count(l) && !l->is_done && !l->is_stale; n++) {

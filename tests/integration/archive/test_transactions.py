@@ -172,6 +172,12 @@ def test_a_moment_soon_after_a_restart_has_the_writes_before_it(
     archived(server, moment, "abc")
     transfer(server, "a", "b", 1000)
     archived(server, now_ms(), "abc")
+
+    # A first attempt finishes only b, which has the proof. The others must agree with it.
+    ctl(server, "settings", "change", "--table-count-max", 4)
+    words = map(str, (archive, "b=rb", "a=ra", "c=rc", "--at", moment))
+    assert server.ctl("restore", *words)[0] == 1 and value_in(server, "rb") == 11
+    ctl(server, "settings", "change", "--table-count-max", 9)
     assert restored(server, archive, "abc", "--at", moment) == [90, 11, -100]
     assert keys_in(server, "rb") == ["j", "k", "plain"]
 
