@@ -200,7 +200,7 @@ class Client(unittest.TestCase):
             datetime.date(2025, 6, 1),
             enum.Enum("Plain", {"A": "a"}).A,
             uuid.UUID(int=1),
-            decimal.Decimal(1),
+            decimal.Decimal("NaN"),
             float("nan"),
             {"a"},
             [],
@@ -497,7 +497,7 @@ class Documents(unittest.TestCase):
             (item.key, item.partition_key, item.value),
             ("k", "mine", {"n": 2**62 + 1}),
         )
-        self.assertRaises(kvs.PatchFailed, mine.patch, "k", kvs.increment("/a/b"))
+        self.assertRaises(kvs.PatchFailed, mine.patch, "k", kvs.increment("/n/b"))
 
     def test_an_operator_is_never_stored(self) -> None:
         desk, more = self.desk, kvs.increment("/n")
@@ -559,7 +559,10 @@ class Documents(unittest.TestCase):
             lambda: desk.page(limit=0),
             lambda: mine.get("k", partition_key="yours"),
             lambda: mine.count(partition_key="yours"),
-            mine.watch,
+            lambda: desk.page("i", any_of=[]),
+            lambda: desk.page("i", any_of="open"),
+            lambda: desk.page(cursor="a", before="b"),
+            desk.stats,
         ):
             self.assertRaises(kvs.InvalidRequest, call)
 
@@ -641,6 +644,8 @@ class Readme(unittest.TestCase):
             said.getvalue(),
             r"10 \d+-\d+ \d{4}-.*\n42 10 .*\n"
             r"\[{'title': 'Printer'}\] None 1\n1 \d+-\d+\n"
+            r"2 2\n\['t1'\] \['enter'\]\n"
+            r"Order\(customer='eve', total=Decimal\('0.20'\)\)\n"
             r"\['43'\]\nput 45\nTrue\n",
         )
         known["client"].close()

@@ -6,66 +6,104 @@ The manual explains it on the page "Modelling data"."""
 from __future__ import annotations
 
 import sys
-import time
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from decimal import Decimal
 
 import kvs
 
+UNFINISHED = ["open", "waiting"]
 
-def set_up(client: kvs.Client) -> kvs.Table:
+
+@dataclass
+class Ticket:
+    title: str
+    assignee: str
+    tags: list[str]
+    created: datetime
+    status: str = "open"
+    hours: Decimal = Decimal(0)
+
+
+def set_up(client: kvs.Client) -> None:
     client.create_table("helpdesk", if_absent=True)
     table = client.table("helpdesk")
-    table.add_index(
-        "inbox", "$.org,$.assignee,$.status,$.created:string,string,string,number"
-    )
-    table.add_index("tags", "$.org,$.tags[*]")
-    return table
+    table.add_index("inbox", "$.assignee,$.status,$.created")
+    table.add_index("tags", "$.tags[*]")
 
 
 class Desk:
-    def __init__(self, table: kvs.Table, org: str) -> None:
-        self.org = org
-        self.items = table.within(org)
+    def __init__(self, client: kvs.Client, org: str) -> None:
+        self.items = client.table("helpdesk").within(org)
+        self.tickets = client.table("helpdesk", Ticket).within(org)
 
     def open_ticket(self, title: str, assignee: str, tags: list[str]) -> str:
         key = f"ticket/{self.items.add('last-ticket'):08}"
-        ticket = {"org": self.org, "title": title, "assignee": assignee, "tags": tags}
-        self.items.put(key, {**ticket, "status": "open", "created": time.time()})
+        self.tickets.put(key, Ticket(title, assignee, tags, datetime.now(timezone.utc)))
         return key
 
-    def inbox(self, assignee: str, cursor: str | None = None) -> kvs.Page:
-        mine = (self.org, assignee, "open")
-        return self.items.page(
-            "inbox", eq=mine, descending=True, select="$.title", limit=20, cursor=cursor
+    def count_tagged(self, tag: str, word: str) -> int:
+        where = kvs.where("search(@.title, {})", "(?i)" + kvs.escape(word))
+        return self.tickets.count("tags", eq=tag, where=where)
+
+    def inbox(
+        self, assignee: str, cursor: str | None = None, before: str | None = None
+    ) -> kvs.Page[Ticket]:
+        return self.tickets.page(
+            "inbox",
+            eq=assignee,
+            any_of=UNFINISHED,
+            descending=True,
+            limit=20,
+            cursor=cursor,
+            before=before,
         )
 
-    def count_tagged(self, tag: str, status: str) -> int:
-        where = kvs.where("@.status == {}", status)
-        return self.items.count("tags", eq=(self.org, tag), where=where)
+    def follow_inbox(self, assignee: str) -> kvs.Live[Ticket]:
+        return self.tickets.live("inbox", eq=assignee, any_of=UNFINISHED)
 
     def close_ticket(self, key: str) -> bool:
         try:
-            found = self.items.patch(
-                key, {"status": "closed"}, where="@.status == 'open'"
+            found = self.tickets.patch(
+                key, {"status": "closed"}, where="@.status != 'closed'"
             )
         except kvs.ConditionFailed:
             return False
         return found is not None
 
-    def vote(self, key: str) -> int | None:
-        ticket = self.items.patch(key, kvs.increment("/votes"), select="$.votes")
-        return int(ticket.value["votes"]) if ticket else None
+    def book(self, key: str, hours: Decimal) -> float | None:
+        change = {"hours": kvs.increment(hours), "tags": kvs.union("billable")}
+        ticket = self.tickets.patch(key, change, select="$.hours")
+        return float(ticket.value["hours"]) if ticket else None
+
+    def note_visit(self, user: str) -> None:
+        change = {"visits": kvs.increment(1), "first": kvs.if_missing(kvs.NOW)}
+        self.items.patch(f"user/{user}", change | {"last": kvs.NOW}, upsert=True)
+
+    def hours_by_status(self, assignee: str) -> dict[str, Decimal]:
+        groups = self.tickets.stats(
+            "inbox", eq=assignee, of="$.hours", group_by="$.status"
+        )
+        return {status: stats.sum for status, stats in groups.items()}
 
 
 def main(url: str) -> None:
     with kvs.connect(url) as client:
-        desk = Desk(set_up(client), "org7")
+        set_up(client)
+        desk = Desk(client, "org7")
         keys = [desk.open_ticket(f"Printer {n}", "u3", ["paper"]) for n in range(25)]
+        screen = desk.follow_inbox("u3")
+        print("on the screen:", len(next(screen).items))
         print("closed:", desk.close_ticket(keys[0]), desk.close_ticket(keys[0]))
-        print("votes:", desk.vote(keys[1]), desk.vote(keys[1]))
-        print("open with the tag paper:", desk.count_tagged("paper", "open"))
+        print("on the screen:", [change.kind for change in next(screen).changes])
+        print("hours:", *(desk.book(keys[1], Decimal(h)) for h in ("0.1", "0.2")))
+        print("by status:", *desk.hours_by_status("u3").items())
+        print("with paper and 'printer 2':", desk.count_tagged("paper", "printer 2"))
+        desk.note_visit("u3")
         first = desk.inbox("u3")
-        for page in first, desk.inbox("u3", first.next):
-            print(len(page.items), "tickets from", page.items[0].value["title"])
+        second = desk.inbox("u3", cursor=first.next)
+        for page in first, second, desk.inbox("u3", before=second.previous):
+            print(len(page.items), "tickets from", page.items[0].value.title)
 
 
 if __name__ == "__main__":

@@ -22,18 +22,21 @@ from typing import (
     AsyncIterator,
     Callable,
     Coroutine,
+    Generic,
     Iterable,
     Iterator,
     List,
     Optional,
+    Protocol,
     Tuple,
+    Type,
     TypeVar,
+    overload,
 )
 
 from . import _commit, _transaction
 from . import asyncio as _aio
 from ._blocking import BlockingPool, run
-from ._documents import increment, where
 from ._errors import (
     AccessDenied,
     BatchFailed,
@@ -50,11 +53,26 @@ from ._errors import (
     StorageFull,
     TooLarge,
     Unavailable,
+    WrongType,
 )
+from ._filters import escape, where
+from ._live import Live, LiveChange, Snapshot
 from ._lock import Lock
 from ._pages import Page
+from ._patches import (
+    NOW,
+    append,
+    exactly,
+    if_missing,
+    increment,
+    maximum,
+    minimum,
+    union,
+    without,
+)
 from ._session import Sessions
-from ._values import Duration, Item, Key
+from ._stats import Stats
+from ._values import Duration, Item, Key, V
 from ._watch import Change, Watch
 
 if TYPE_CHECKING:
@@ -63,6 +81,12 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
     S = TypeVar("S")
     T = TypeVar("T")
+
+    class _Outer(Protocol[S]):
+        """Lets checkers pass the type of a table's values on to its methods."""
+
+        inner: S
+
 
 __all__ = [
     "AccessDenied",
@@ -76,29 +100,43 @@ __all__ = [
     "Error",
     "InvalidRequest",
     "Item",
+    "Live",
+    "LiveChange",
     "Lock",
     "LockLost",
+    "NOW",
     "NotFound",
     "Operations",
     "OutcomeUnknown",
     "Page",
     "PatchFailed",
     "ServerFailed",
+    "Snapshot",
+    "Stats",
     "StorageFull",
     "Table",
     "TooLarge",
     "Transaction",
     "Unavailable",
     "Watch",
+    "WrongType",
+    "append",
     "connect",
+    "escape",
+    "exactly",
+    "if_missing",
     "increment",
+    "maximum",
+    "minimum",
+    "union",
     "where",
+    "without",
 ]
 
 
 def _blocking(
     method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[Any, P], T]:
+) -> Callable[Concatenate[_Outer[S], P], T]:
     """Makes a method of kvs.asyncio blocking."""
 
     @functools.wraps(method)
@@ -110,7 +148,7 @@ def _blocking(
 
 def _blocking_iterator(
     method: Callable[Concatenate[S, P], AsyncIterator[T]],
-) -> Callable[Concatenate[Any, P], Iterator[T]]:
+) -> Callable[Concatenate[_Outer[S], P], Iterator[T]]:
     """Makes a method of kvs.asyncio blocking if it returns an iterator."""
 
     def each(items: Any) -> Iterator[T]:
@@ -121,6 +159,18 @@ def _blocking_iterator(
     @functools.wraps(method)
     def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         return each(method(self.inner, *args, **kwargs))
+
+    return call
+
+
+def _passing(
+    method: Callable[Concatenate[S, P], T]
+) -> Callable[Concatenate[_Outer[S], P], T]:
+    """For a method of kvs.asyncio whose result also serves threads."""
+
+    @functools.wraps(method)
+    def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
+        return method(self.inner, *args, **kwargs)
 
     return call
 
@@ -179,6 +229,7 @@ class Client:
 
     operations.__doc__ = _aio.Client.operations.__doc__
 
+    @overload
     def table(
         self,
         name: str,
@@ -186,8 +237,32 @@ class Client:
         timeout: Optional[Duration] = None,
         read: Optional[str] = None,
         acks: Optional[str] = None,
-    ) -> Table:
-        return Table(self.inner.table(name, timeout=timeout, read=read, acks=acks))
+    ) -> Table[Any]:
+        ...
+
+    @overload
+    def table(
+        self,
+        name: str,
+        model: Type[V],
+        *,
+        timeout: Optional[Duration] = None,
+        read: Optional[str] = None,
+        acks: Optional[str] = None,
+    ) -> Table[V]:
+        ...
+
+    def table(
+        self,
+        name: str,
+        model: Optional[type] = None,
+        *,
+        timeout: Optional[Duration] = None,
+        read: Optional[str] = None,
+        acks: Optional[str] = None,
+    ) -> Table[Any]:
+        inner: Any = self.inner
+        return Table(inner.table(name, model, timeout=timeout, read=read, acks=acks))
 
     table.__doc__ = _aio.Client.table.__doc__
 
@@ -195,10 +270,10 @@ class Client:
 connect = _returning(Client, _aio.connect)
 
 
-class Table:
+class Table(Generic[V]):
     __doc__ = _aio.Table.__doc__
 
-    def __init__(self, inner: _aio.Table) -> None:
+    def __init__(self, inner: _aio.Table[V]) -> None:
         self.inner = inner
         self.name = inner.name
 
@@ -220,8 +295,10 @@ class Table:
     add_index = _blocking(_aio.Table.add_index)
     drop_index = _blocking(_aio.Table.drop_index)
     watch = _blocking(_aio.Table.watch)
+    stats = _blocking(_aio.Table.stats)
+    live = _passing(_aio.Table.live)
 
-    def within(self, partition_key: Key) -> Table:
+    def within(self, partition_key: Key) -> Table[V]:
         return Table(self.inner.within(partition_key))
 
     within.__doc__ = _aio.Table.within.__doc__
@@ -239,7 +316,7 @@ class Table:
 
     lock.__doc__ = _aio.Table.lock.__doc__
 
-    def batch(self, *, atomic: bool = False) -> Batch:
+    def batch(self, *, atomic: bool = False) -> Batch[V]:
         """Combines operations into one call: table.batch().put("a", 1).run()
 
         With atomic=True, it is a transaction on this table: either all or none take
@@ -247,7 +324,7 @@ class Table:
         return Batch(self.inner, atomic)
 
 
-class Batch(_aio.Batch):
+class Batch(_aio.Batch[V]):
     __doc__ = _aio.Batch.__doc__
 
     def run(  # type: ignore[override]
@@ -271,14 +348,16 @@ class Transaction(_transaction.BaseTransaction):
     __doc__ = _aio.Transaction.__doc__
 
     def get(
-        self, table: Table, key: Key, *, partition_key: Optional[Key] = None
-    ) -> Optional[Item]:
+        self, table: Table[Any], key: Key, *, partition_key: Optional[Key] = None
+    ) -> Optional[Item[Any]]:
         batch = _commit.batch_in(table).get(key, partition_key=partition_key)
         return run(self._run.get([_commit.Step.of(batch)]))[0]
 
     get.__doc__ = _aio.Transaction.get.__doc__
 
-    def get_many(self, items: Iterable[Tuple[Table, Key]]) -> List[Optional[Item]]:
+    def get_many(
+        self, items: Iterable[Tuple[Table[Any], Key]]
+    ) -> List[Optional[Item[Any]]]:
         return run(self._run.get(_commit.gets_of(items)))
 
     get_many.__doc__ = _aio.Transaction.get_many.__doc__

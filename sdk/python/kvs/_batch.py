@@ -13,6 +13,7 @@ from typing import (
     TYPE_CHECKING,
     Any,
     Dict,
+    Generic,
     Hashable,
     Iterator,
     List,
@@ -21,16 +22,16 @@ from typing import (
     TypeVar,
 )
 
-from . import _errors
-from ._documents import Patch, encode_patch
+from . import _errors, _types
 from ._errors import Error
 from ._map import TableLayout
 from ._operation import Operation
+from ._patches import Patch, encode_patch
 from ._pool import is_from_signal_handler
 from ._reply import Reply
 from ._request import Request, table_path
 from ._response import parse_results
-from ._values import Duration, Key, encode, ttl_text
+from ._values import Duration, Key, V, encode, ttl_text
 
 if TYPE_CHECKING:
     from .asyncio import Table
@@ -41,7 +42,7 @@ REST_BYTES_MAX = 32 << 20  # of a response; the largest item fits, even in base6
 # Versions that no item has. By whether a batch is divided, they record its form.
 FORM_VERSIONS = {True: "4294967295-1", False: "4294967295-0"}
 
-B = TypeVar("B", bound="Batch")
+B = TypeVar("B", bound="Batch[Any]")
 
 
 class SharedKey(str):
@@ -52,7 +53,7 @@ class SharedKey(str):
     operations: List[Operation] = []
 
 
-class Batch:
+class Batch(Generic[V]):
     """Any number of operations in one call. Those on the same partition take effect in
     order, the others in any order. The methods are those of Table, and all of them
     accept `where`."""
@@ -61,7 +62,7 @@ class Batch:
     _deadline = 0.0
     _shared: Optional[BatchRequest] = None
 
-    def __init__(self, table: Table, atomic: bool) -> None:
+    def __init__(self, table: Table[V], atomic: bool) -> None:
         self.table = table
         self.operations: List[Operation] = []
         self._atomic = atomic
@@ -70,7 +71,7 @@ class Batch:
         return len(self.operations)
 
     def _append(self: B, operation: Operation) -> B:
-        if self.table._partition_key is not None:
+        if self.table._partition_key is not None or self.table._model is not None:
             self.table._place(operation)
         operation.number = len(self.operations)
         self.operations.append(operation)
@@ -91,7 +92,7 @@ class Batch:
     def put(
         self: B,
         key: Key,
-        value: Any,
+        value: V,
         *,
         ttl: Optional[Duration] = None,
         if_absent: bool = False,
@@ -100,8 +101,12 @@ class Batch:
         content_type: Optional[str] = None,
         partition_key: Optional[Key] = None,
         where: Optional[str] = None,
+        upsert: bool = False,
     ) -> B:
-        data, content_type = encode(value, content_type)
+        stored: Any = value
+        if (model := self.table._model) is not None:
+            stored = _types.write(model, value, model.__name__)
+        data, content_type = encode(stored, content_type)
         operation = Operation(
             "put",
             key,
@@ -113,6 +118,7 @@ class Batch:
             if_version=if_version,
             indexes=indexes,
             where=where,
+            upsert=upsert or None,
         )
         return self._append(operation)
 
@@ -122,6 +128,7 @@ class Batch:
         patch: Patch,
         *,
         where: Optional[str] = None,
+        upsert: bool = False,
         select: Optional[str] = None,
         if_version: Optional[str] = None,
         ttl: Optional[Duration] = None,
@@ -135,8 +142,9 @@ class Batch:
             select=select,
             if_version=if_version,
             ttl=ttl_text(ttl),
+            upsert=upsert or None,
         )
-        operation.patch = encode_patch(patch)
+        operation.patch = encode_patch(patch, self.table._model)
         return self._append(operation)
 
     def delete(
@@ -260,7 +268,7 @@ class Batch:
             self.operations[0].result = _errors.InvalidRequest(str(error))
             return False
 
-    async def run_together(self, writes: List[Batch]) -> None:
+    async def run_together(self, writes: List[Batch[Any]]) -> None:
         """Runs several batches of one operation each in one request. If this is
         interrupted, another call repeats the same request."""
         if self._shared is None:
@@ -275,7 +283,7 @@ class _BatchRun:
     """Sends the requests of a batch. The timeout begins anew whenever one of them
     succeeds, so that it limits waiting, but not the size of a batch."""
 
-    def __init__(self, table: Table, atomic: bool, key: Optional[str]) -> None:
+    def __init__(self, table: Table[Any], atomic: bool, key: Optional[str]) -> None:
         self._table = table
         self._atomic = atomic
         self._key = key
@@ -396,7 +404,7 @@ class BatchRequest:
 
     def __init__(
         self,
-        table: Table,
+        table: Table[Any],
         operations: List[Operation],
         key: Optional[str],
         *,

@@ -20,9 +20,9 @@ from typing import (
 from urllib.parse import urlencode
 
 from ._batch import Batch
-from ._documents import Patch
 from ._errors import Error, InvalidRequest
 from ._operation import Operation
+from ._patches import Patch
 from ._reply import Reply
 from ._request import Request
 from ._response import parse_results
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from ._session import Sessions
     from .asyncio import Table
 
-    AnyTable = Union[Table, BlockingTable]
+    AnyTable = Union[Table[Any], BlockingTable[Any]]
 
 W = TypeVar("W", bound="Writes")
 Name = Tuple[str, bytes, bytes]  # of an item: its table, partition key and key
@@ -42,11 +42,11 @@ Name = Tuple[str, bytes, bytes]  # of an item: its table, partition key and key
 class Step(NamedTuple):
     """An operation of a transaction, with its table."""
 
-    table: Table
+    table: Table[Any]
     operation: Operation
 
     @classmethod
-    def of(cls, batch: Batch) -> Step:
+    def of(cls, batch: Batch[Any]) -> Step:
         """Takes the only operation of a batch, which has checked its arguments."""
         batch.operations[0].members["table"] = batch.table.name
         return cls(batch.table, batch.operations[0])
@@ -65,7 +65,7 @@ class Step(NamedTuple):
         return Step(self.table, Operation(kind, key, partition_key, **members))
 
 
-def batch_in(table: AnyTable) -> Batch:
+def batch_in(table: AnyTable) -> Batch[Any]:
     inner: Any = getattr(table, "inner", table)
     if not hasattr(inner, "calls"):
         raise TypeError(f"expected a Table from client.table, not {table!r}")
@@ -82,7 +82,7 @@ class Writes:
     def __init__(self) -> None:
         self._steps: List[Step] = []
 
-    def _append(self: W, batch: Batch) -> W:
+    def _append(self: W, batch: Batch[Any]) -> W:
         step = Step.of(batch)
         step.operation.number = len(self._steps)
         self._steps.append(step)
@@ -101,6 +101,7 @@ class Writes:
         content_type: Optional[str] = None,
         partition_key: Optional[Key] = None,
         where: Optional[str] = None,
+        upsert: bool = False,
     ) -> W:
         batch = batch_in(table).put(
             key,
@@ -112,6 +113,7 @@ class Writes:
             content_type=content_type,
             partition_key=partition_key,
             where=where,
+            upsert=upsert,
         )
         return self._append(batch)
 
@@ -122,12 +124,13 @@ class Writes:
         patch: Patch,
         *,
         where: Optional[str] = None,
+        upsert: bool = False,
         select: Optional[str] = None,
         if_version: Optional[str] = None,
         ttl: Optional[Duration] = None,
         partition_key: Optional[Key] = None,
     ) -> W:
-        """A missing item fails the transaction."""
+        """A missing item fails the transaction, unless `upsert` is set."""
         batch = batch_in(table).patch(
             key,
             patch,
@@ -136,6 +139,7 @@ class Writes:
             if_version=if_version,
             ttl=ttl,
             partition_key=partition_key,
+            upsert=upsert,
         )
         return self._append(batch)
 
@@ -245,7 +249,7 @@ class Operations(Writes):
 
 async def read(
     calls: Sessions, gets: Sequence[Step], timeout: float
-) -> List[Optional[Item]]:
+) -> List[Optional[Item[Any]]]:
     results = await send(calls, gets, timeout)
     for result in results:
         if isinstance(result, Error):

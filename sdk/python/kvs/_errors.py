@@ -49,6 +49,10 @@ class InvalidRequest(Error, ValueError):
     outcome: Optional[str] = NOT_APPLIED
 
 
+class WrongType(InvalidRequest):
+    """A value does not fit the type of its table. The message names the field."""
+
+
 class AccessDenied(Error):
     """The token or certificate is missing, not trusted, or lacks permission."""
 

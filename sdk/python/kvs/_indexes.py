@@ -45,7 +45,7 @@ def items_path(index: str) -> str:
     return f"/indexes/{quote(index, safe='')}/items"
 
 
-async def add(table: Table, index: Index) -> None:
+async def add(table: Table[Any], index: Index) -> None:
     def is_same(found: Optional[Index]) -> bool:
         if found is None or (found.get("path") or None) != index.get("path"):
             return False
@@ -56,11 +56,11 @@ async def add(table: Table, index: Index) -> None:
     await _change(table, {"add_indexes": [index]}, index["name"], is_same)
 
 
-async def drop(table: Table, name: str) -> None:
+async def drop(table: Table[Any], name: str) -> None:
     await _change(table, {"drop_indexes": [name]}, name, lambda found: found is None)
 
 
-async def wait_until_built(table: Table, name: str) -> None:
+async def wait_until_built(table: Table[Any], name: str) -> None:
     path = table_path(table.name, items_path(name), limit="1", values="false")
     known_by = table._deadline()  # storage servers learn of the index a little later
     pause = FIRST_PAUSE
@@ -79,7 +79,7 @@ async def wait_until_built(table: Table, name: str) -> None:
 
 
 async def _change(
-    table: Table,
+    table: Table[Any],
     change: Dict[str, Any],
     name: str,
     is_done: Callable[[Optional[Index]], bool],

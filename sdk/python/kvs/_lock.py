@@ -49,7 +49,7 @@ class Lock:
 
     def __init__(
         self,
-        table: Table,
+        table: Table[Any],
         key: Key,
         ttl: Duration,
         wait: Optional[Duration],

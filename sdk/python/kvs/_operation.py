@@ -7,7 +7,8 @@ import base64
 from typing import Any, Callable, Dict, Optional, Tuple
 
 from . import _errors
-from ._documents import PATCH_TYPES, check_text
+from ._filters import check_text
+from ._patches import PATCH_TYPES
 from ._reply import Reply
 from ._values import (
     Item,
@@ -28,6 +29,7 @@ class Operation:
 
     members  its other members in a line of a batch, by name; None stands for absent
     patch    of a patch: its kind, which is a key of PATCH_TYPES, and its JSON
+    model    the type of the value that it returns, if the table has one
     number   its place in a batch, from 0
     result   the result of the operation, or the error it failed with
     """
@@ -37,6 +39,7 @@ class Operation:
     )
     number = 0
     patch: Optional[Tuple[str, str]] = None
+    model: Optional[type] = None
     _line = b""
 
     def __init__(
@@ -106,18 +109,18 @@ class Operation:
             text += f',"{self.patch[0]}":{self.patch[1]}'
         return (text + "}\n").encode()
 
-    def item_in(self, reply: Reply) -> Item:
+    def item_in(self, reply: Reply) -> Item[Any]:
         """Returns the item in the response to a get or patch that was sent alone."""
         row: Dict[str, Any] = {
             "version": reply.version,
             "content_type": reply.headers.get("content-type"),
             "expires_at": int(reply.headers.get("kvs-expires-at", 0)),
         }
-        if reply.status != 204:
+        if self.kind == "get" or reply.body:  # a patch has one only with `select`
             row["data"] = reply.body
         return self.item_of(row)
 
-    def item_of(self, row: Dict[str, Any]) -> Item:
+    def item_of(self, row: Dict[str, Any]) -> Item[Any]:
         """Adds the keys of this operation to a row, and returns its item."""
         if self.key.isascii():
             row["key"] = self.key.decode()
@@ -125,14 +128,16 @@ class Operation:
             row["key_base64"] = base64.b64encode(self.key)
         if self.partition_key is not None:
             row["partition_key"] = key_text(self.partition_key)
-        return Item(row)
+        return Item(row, self.model)
 
     def parse_success(self, line: Dict[str, Any]) -> Any:
         """Returns the result that a line of the response contains."""
         if self.kind == "put":
             return line["version"]
         if self.kind == "get":
-            return self.item_of(line) if "data" in line else Item(line["item"])
+            return (
+                self.item_of(line) if "data" in line else Item(line["item"], self.model)
+            )
         if self.kind == "patch":
             return self.item_of(line)
         if self.kind == "add":

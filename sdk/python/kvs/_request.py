@@ -15,7 +15,7 @@ from ._response import LEAN
 LONG_POLL_MAX = 30.0
 
 _ITEM_PATH = re.compile(
-    r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b"
+    r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes|live)\b|restore\b"
     r"|transactions\b)"
 )
 # A path whose key has the segment "." or "..". Groups: start, key, query.

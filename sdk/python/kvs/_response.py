@@ -49,8 +49,8 @@ def _is_lean(reply: Reply) -> bool:
 
 
 def _checked(rows: Any) -> List[Row]:
-    if not isinstance(rows, list):
-        raise TypeError("it has no list")
+    if not isinstance(rows, list) or set(map(type, rows)) - {dict}:
+        raise TypeError("it has no list of objects")
     return rows
 
 

@@ -6,9 +6,11 @@ from __future__ import annotations
 import datetime
 import enum
 import math
+from decimal import Decimal
 from typing import Any, Dict, List, Union
 
 from ._errors import InvalidRequest
+from ._types import time_text
 from ._values import text_bytes, to_json
 
 Parameters = Dict[str, Union[bytes, List[bytes]]]
@@ -18,7 +20,7 @@ def parameters_of(given: Dict[str, Any]) -> Parameters:
     """Converts the arguments of a list or query that are not None."""
     parameters: Parameters = {}
     for name, value in given.items():
-        if name == "eq" and isinstance(value, (list, tuple)) and value:
+        if name in ("eq", "in") and isinstance(value, (list, tuple)) and value:
             parameters[name] = [_bound_bytes(member, name) for member in value]
         elif value is not None:
             parameters[name] = _bound_bytes(value, name)
@@ -31,10 +33,14 @@ def _bound_bytes(bound: Any, name: str) -> bytes:
         return bytes(bound)
     if isinstance(bound, str):
         return text_bytes(bound, name)
-    if isinstance(bound, int) and (name == "eq" or not isinstance(bound, bool)):
+    if isinstance(bound, int) and (name in ("eq", "in") or not isinstance(bound, bool)):
         return to_json(bound).encode()
     if isinstance(bound, float) and math.isfinite(bound):
         return to_json(bound).encode()
+    if isinstance(bound, Decimal) and bound.is_finite():
+        return str(bound).encode()
+    if isinstance(bound, datetime.datetime):
+        return time_text(bound).encode()
     raise InvalidRequest(f"{bound!r} cannot select items: {_advice(bound)}")
 
 

@@ -23,7 +23,7 @@ class WriteGroup:
     """Writes that share a request. Each is a batch of one operation."""
 
     def __init__(self) -> None:
-        self.writes: List[Batch] = []
+        self.writes: List[Batch[Any]] = []
 
     async def send(self) -> None:
         await self.writes[0].run_together(self.writes)
@@ -31,11 +31,11 @@ class WriteGroup:
 
 class WriteSharing(ABC):
     @abstractmethod
-    async def write(self, route: Hashable, write: Batch) -> bool:
+    async def write(self, route: Hashable, write: Batch[Any]) -> bool:
         """Sends a write together with others of the same route, and sets its result.
         Returns False instead if the write should be sent alone."""
 
-    def finish(self, route: Hashable, write: Batch) -> None:
+    def finish(self, route: Hashable, write: Batch[Any]) -> None:
         """Called when a write has ended in any way."""
 
 
@@ -49,7 +49,7 @@ class TaskSharing(WriteSharing):
     def __init__(self) -> None:
         self._open: DefaultDict[Any, _TaskGroup] = defaultdict(_TaskGroup)
 
-    async def write(self, route: Hashable, write: Batch) -> bool:
+    async def write(self, route: Hashable, write: Batch[Any]) -> bool:
         group = self._open[route]
         group.writes.append(write)
         try:
@@ -79,7 +79,7 @@ class _ThreadGroup(WriteGroup):
 
 class _Route:
     def __init__(self) -> None:
-        self.alone: Set[Batch] = set()
+        self.alone: Set[Batch[Any]] = set()
         self.open: Optional[_ThreadGroup] = None
         self.last_finished: Optional[Latch] = None
 
@@ -95,7 +95,7 @@ class ThreadSharing(WriteSharing):
         self._lock = threading.RLock()  # reentrant, for writes of signal handlers
         self._routes: DefaultDict[Any, _Route] = defaultdict(_Route)
 
-    async def write(self, route: Hashable, write: Batch) -> bool:
+    async def write(self, route: Hashable, write: Batch[Any]) -> bool:
         state = self._routes[route]
         if len(state.alone) < ALONE_MAX:
             state.alone.add(write)
@@ -119,7 +119,7 @@ class ThreadSharing(WriteSharing):
                 state.open = None
                 state.last_finished = group.finished
 
-    def finish(self, route: Hashable, write: Batch) -> None:
+    def finish(self, route: Hashable, write: Batch[Any]) -> None:
         state = self._routes[route]
         state.alone.discard(write)
         group = state.open

@@ -54,7 +54,7 @@ class Run:
         self._calls = calls
         self._timeout = timeout
         # These items are of one moment. The function has seen those in `_used`.
-        self._known: Dict[Name, Tuple[Step, Optional[Item]]] = {}
+        self._known: Dict[Name, Tuple[Step, Optional[Item[Any]]]] = {}
         self._used: Dict[Name, None] = {}
         self._reservation = secrets.token_hex(12)
         self._reserved: Dict[Name, Step] = {}
@@ -84,7 +84,7 @@ class Run:
                 self._known[get.name] = get, result
         return may_reserve
 
-    async def get(self, gets: List[Step]) -> List[Optional[Item]]:
+    async def get(self, gets: List[Step]) -> List[Optional[Item[Any]]]:
         for get in gets:
             self.note(get)
         written = {
@@ -181,7 +181,7 @@ def _conflict(detail: str) -> Error:
     )
 
 
-def _item_after(write: Step) -> Optional[Item]:
+def _item_after(write: Step) -> Optional[Item[Any]]:
     operation = write.operation
     if operation.kind == "delete":
         return None
@@ -230,7 +230,7 @@ class BaseTransaction(Writes):
         self._run = run
         self._steps = run.writes
 
-    def _append(self: F, batch: Batch) -> F:
+    def _append(self: F, batch: Batch[Any]) -> F:
         self._run.note(Step.of(batch))
         return super()._append(batch)
 
@@ -246,7 +246,7 @@ class Transaction(BaseTransaction):
 
     async def get(
         self, table: AnyTable, key: Key, *, partition_key: Optional[Key] = None
-    ) -> Optional[Item]:
+    ) -> Optional[Item[Any]]:
         """Returns the item, or None if it does not exist. All gets of a run show the
         same moment, and the function's own puts and deletes. An item that it has put
         has no version yet, and one that it has patched or added to is refused."""
@@ -256,7 +256,7 @@ class Transaction(BaseTransaction):
 
     async def get_many(
         self, items: Iterable[Tuple[AnyTable, Key]]
-    ) -> List[Optional[Item]]:
+    ) -> List[Optional[Item[Any]]]:
         """Gets several items in one request: get_many([(users, "u1"), (carts, "u1")]).
         For an item with a partition key, pass table.within(partition_key)."""
         async with self._reading:

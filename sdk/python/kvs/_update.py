@@ -7,16 +7,21 @@ import contextlib
 import time
 from typing import Any, Dict, Optional, Tuple
 
+from . import _types
 from ._errors import InvalidRequest
 from ._numbers import Numbers
 from ._operation import Operation
-from ._values import JSON, Item, encode, to_json, value_kind, without_long_key
+from ._values import JSON, Item, encode, plain_of, to_json, value_kind, without_long_key
 
 
-def remember_numbers(old: Optional[Item]) -> Numbers:
+def remember_numbers(old: Optional[Item[Any]]) -> Numbers:
     """Gives an item a value whose floats the result recognizes."""
     numbers = Numbers()
-    if old is not None and value_kind(old.content_type) == "json":
+    if (
+        old is not None
+        and old._model is None
+        and value_kind(old.content_type) == "json"
+    ):
         with contextlib.suppress(ValueError):  # reading the value raises it again
             old.value = numbers.parse(without_long_key(old) or b"")
     return numbers
@@ -31,7 +36,7 @@ def encode_keeping(
     return encode(value, content_type)
 
 
-def encode_like(old: Item, numbers: Numbers, value: Any) -> Tuple[bytes, str]:
+def encode_like(old: Item[Any], numbers: Numbers, value: Any) -> Tuple[bytes, str]:
     """Like `encode_keeping`, and keeps the content type if it suits the new value."""
     if without_long_key(old) is not old.data and not isinstance(value, bytes):
         raise InvalidRequest(
@@ -42,6 +47,15 @@ def encode_like(old: Item, numbers: Numbers, value: Any) -> Tuple[bytes, str]:
         return to_json(value).encode(), old.content_type
     data, content_type = encode_keeping(numbers, value, None)
     return data, old.content_type if value_kind(content_type) == kind else content_type
+
+
+def encode_typed(
+    model: type, old: Optional[Item[Any]], value: Any
+) -> Tuple[bytes, str]:
+    """Keeps the members that the type does not declare."""
+    plain = None if old is None else plain_of(old)
+    data, content_type = encode(_types.write(model, value, model.__name__, plain), None)
+    return data, content_type if old is None else old.content_type
 
 
 def inherit(put: Operation, old: Dict[str, Any], table_ttl_ms: int) -> None:

@@ -5,12 +5,26 @@ from __future__ import annotations
 
 import base64
 import json
+import os
 import re
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any, Callable, Dict, Optional, Tuple, Union
+from decimal import Decimal
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Callable,
+    Dict,
+    Generic,
+    Optional,
+    Tuple,
+    TypeVar,
+    Union,
+)
 
+from . import _types
 from ._errors import InvalidRequest
 
+V = TypeVar("V")  # the values of a table
 Key = Union[str, bytes]
 Duration = Union[int, float, str, timedelta]
 
@@ -21,16 +35,59 @@ BYTES = "application/octet-stream"
 
 _UNITS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 _DURATION = re.compile(r"([0-9]+)(ms|s|m|h|d)")
-to_json = json.JSONEncoder(
-    ensure_ascii=False, allow_nan=False, separators=(",", ":")
-).encode
+# The encoder writes only floats as numbers, so a Decimal passes through it as text.
+_MARK = f"number {os.urandom(8).hex()} "
+_MARKED = re.compile(f'"{_MARK}([^"]+)"')
 quoted = json.encoder.encode_basestring  # type: ignore[attr-defined]
 _scan = json.JSONDecoder().scan_once  # type: ignore[attr-defined]
 _LONG_KEY = "\udcff\x01\x01"  # see "Values" in protocol.md
 _LAST_MS = 253402300799_999  # end of the year 9999
 
 
-class Operator(Dict[str, Any]):
+class Operator:
+    """Stands for a member's new value in a merge patch, as kvs.increment(1) does."""
+
+    def __init__(self, op: str, value: Any) -> None:
+        self.op = op
+        self.value = value
+
+
+def _convert(value: Any) -> Any:
+    """Returns what to write for an object that JSON does not have."""
+    if isinstance(value, Operator):
+        raise InvalidRequest(
+            "an operator would be stored as data here: it must be the value of a "
+            "member in the dict of patch(), and not within a list or another operator"
+        )
+    if isinstance(value, Decimal) and value.is_finite():
+        return _MARK + str(value)
+    if isinstance(value, Decimal):
+        raise ValueError(f"{value} cannot be stored as JSON")
+    if isinstance(value, datetime):
+        return _types.time_text(value)
+    if _types.is_record(type(value)):
+        return _types.write(type(value), value, type(value).__name__)
+    raise TypeError(
+        f"an object of type {type(value).__name__} cannot be stored as JSON"
+    )
+
+
+_encode = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_convert
+).encode
+
+
+def to_json(value: Any) -> str:
+    text = _encode(value)
+    return _MARKED.sub(r"\1", text) if _MARK in text else text
+
+
+def exact_json(data: bytes) -> Any:
+    """Parses JSON, in which each number with a fraction becomes a Decimal."""
+    return json.loads(data, parse_float=Decimal)
+
+
+class PatchStep(Dict[str, Any]):
     """A step of a JSON Patch that this client has made. It is never data."""
 
 
@@ -43,10 +100,11 @@ def data_json(value: Any) -> str:
 
 
 def refuse_operators(value: Any) -> None:
-    if isinstance(value, Operator):
+    if isinstance(value, PatchStep):
         raise InvalidRequest(
-            "increment() would be stored as data here: pass it to patch() as the "
-            "whole patch, or in a list with the other steps of a JSON Patch"
+            "increment(path) would be stored as data here: pass it to patch() as the "
+            "whole patch, or in a list with the other steps of a JSON Patch. As the "
+            "value of a member, use increment(1)"
         )
     if isinstance(value, (dict, list, tuple)):
         for part in value.values() if isinstance(value, dict) else value:
@@ -74,21 +132,23 @@ else:
             return value
 
 
-class Item:
+class Item(Generic[V]):
     """An item as read from a server.
 
     key, partition_key  text. Bytes that are not UTF-8 are escaped ("surrogateescape")
-    value               str, bytes or parsed JSON, depending on content_type; None if
-                        not requested. With `select`, the selected members
+    value               str, bytes or parsed JSON, depending on content_type, or an
+                        object of the table's type; None if not requested. With
+                        `select`, the selected members
     data                the value as stored, in bytes
     version             identifies the write that created it, such as "3-1042"
     expires_at          a datetime in UTC, or None
     indexes             its entries in secondary indexes; not set by `get`
     """
 
-    def __init__(self, row: Dict[str, Any]) -> None:
+    def __init__(self, row: Dict[str, Any], model: Optional[type] = None) -> None:
         """`row` is from _response.py. A member is converted when it is first used."""
         self._row = row
+        self._model = model
 
     @lazy
     def key(self) -> str:
@@ -122,18 +182,31 @@ class Item:
         return time_of(self._row.get("expires_at"))
 
     @lazy
-    def value(self) -> Any:
+    def value(self) -> V:
         row = self._row
-        if "data" in row and "key" in row and row["content_type"] == JSON:
-            return from_json(row["data"])  # a key that is text is not a long one
-        data = without_long_key(self)
-        return None if data is None else decode(data, self.content_type)
+        value: Any = None
+        if self._model is not None and self.data is not None:
+            place = f"in the item {self.key!r}, {self._model.__name__}"
+            value = _types.read(self._model, plain_of(self), place)
+        elif "data" in row and "key" in row and row["content_type"] == JSON:
+            value = from_json(row["data"])  # a key that is text is not a long one
+        elif (data := without_long_key(self)) is not None:
+            value = decode(data, self.content_type)
+        return value  # type: ignore[no-any-return]
 
     def __repr__(self) -> str:
         return f"Item({self.key!r}, {self.value!r}, version={self.version!r})"
 
 
-def without_long_key(item: Item) -> Optional[bytes]:
+def plain_of(item: Item[Any]) -> Any:
+    """Returns the value in the form that _types.py converts."""
+    data = without_long_key(item) or b""
+    if value_kind(item.content_type) == "json":
+        return exact_json(data)
+    return decode(data, item.content_type)
+
+
+def without_long_key(item: Item[Any]) -> Optional[bytes]:
     data, is_long = item.data, item.key.startswith(_LONG_KEY)
     if not data or not is_long or value_kind(item.content_type) != "json":
         return data

@@ -5,20 +5,16 @@ from __future__ import annotations
 
 from collections import deque
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Deque, Dict, Optional
-from urllib.parse import quote
+from typing import Any, Deque, Dict, Generic, Optional
 
 from ._blocking import run
-from ._reply import Reply
-from ._request import LONG_POLL_MAX, Request
-from ._response import parse_page
-from ._values import Item, lazy, time_of
-
-if TYPE_CHECKING:
-    from .asyncio import Table
+from ._feed import Feed
+from ._request import LONG_POLL_MAX
+from ._response import Row
+from ._values import Item, V, lazy, time_of
 
 
-class Change(Item):
+class Change(Item[V]):
     """A change of an item.
 
     kind        "put", "touch" (only expires_at changed), "delete" or "expire". With
@@ -27,8 +23,9 @@ class Change(Item):
     written_at  a datetime in UTC; None for copies
     """
 
-    def __init__(self, row: Dict[str, Any]) -> None:
+    def __init__(self, row: Dict[str, Any], model: Optional[type]) -> None:
         self._row = row
+        self._model = model
         self.kind: str = row["kind"]
 
     @lazy
@@ -39,7 +36,7 @@ class Change(Item):
         return f"<{self.kind} {self.key!r}, version {self.version}>"
 
 
-class Watch:
+class Watch(Generic[V]):
     """Iterates over the changes of a table.
 
     Changes of the same key arrive in order, each at least once. Waits for the next
@@ -51,48 +48,37 @@ class Watch:
             repeated
     """
 
-    def __init__(self, table: Table, path: str, cursor: str) -> None:
-        self.cursor = cursor
-        self._table = table
-        self._path = path
-        self._page: Deque[Change] = deque()
-        self._next_cursor = ""
+    def __init__(self, feed: Feed, model: Optional[type]) -> None:
+        self.cursor = feed.cursor
+        self._feed = feed
+        self._model = model
+        self._page: Deque[Row] = deque()
 
-    def __iter__(self) -> Watch:
+    def __iter__(self) -> Watch[V]:
         return self
 
-    def __next__(self) -> Change:
+    def __next__(self) -> Change[V]:
         while not self._page:
             run(self.poll(LONG_POLL_MAX))
         return self._take()
 
-    def __aiter__(self) -> Watch:
+    def __aiter__(self) -> Watch[V]:
         return self
 
-    async def __anext__(self) -> Change:
+    async def __anext__(self) -> Change[V]:
         while not self._page:
             await self.poll(LONG_POLL_MAX)
         return self._take()
 
-    def _take(self) -> Change:
-        change = self._page.popleft()
+    def _take(self) -> Change[V]:
+        change: Change[V] = Change(self._page.popleft(), self._model)
         if not self._page:
-            self.cursor = self._next_cursor
+            self.cursor = self._feed.cursor
         return change
 
     async def poll(self, wait: float) -> None:
         """Fetches the next page. The server may wait up to `wait` seconds for it."""
-        after = f"&after={quote(self.cursor, safe='')}" if self.cursor else ""
-        request = Request(
-            "GET", self._path + after, wait=wait, lean=True, parse=_parse_changes
-        )
-        reply = await self._table.calls.current().call(request, self._table.timeout)
-        changes, self._next_cursor = reply.value
-        self._page = deque(changes)
-        if not changes:
-            self.cursor = self._next_cursor
-
-
-def _parse_changes(reply: Reply) -> None:
-    page, rows = parse_page(reply, "changes")
-    reply.value = list(map(Change, rows)), page.get("next")
+        self._feed.cursor = self.cursor
+        self._page = deque(await self._feed.fetch(wait))
+        if not self._page:
+            self.cursor = self._feed.cursor

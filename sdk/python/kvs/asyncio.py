@@ -26,36 +26,50 @@ from typing import (
     Awaitable,
     Callable,
     Dict,
+    Generic,
     Iterable,
     List,
     Mapping,
     Optional,
     Tuple,
+    Type,
     TypeVar,
     Union,
     cast,
+    overload,
 )
 from urllib.parse import quote
 
-from . import _commit, _errors, _indexes, _pages
+from . import _commit, _errors, _indexes, _pages, _types
 from ._batch import Batch as Batch
 from ._commit import Operations as Operations
-from ._documents import Patch, check_text
+from ._feed import Feed
+from ._filters import check_text
+from ._live import Live as Live
 from ._lock import Lock as Lock
 from ._operation import Operation
 from ._pages import Page as Page
+from ._patches import Patch
 from ._reply import Reply
 from ._request import LONG_POLL_MAX, Request, table_path
+from ._selection import parameters_of
 from ._session import Sessions, Settings
 from ._streams import StreamPool
 from ._token import Token
 from ._transaction import Run, run_function
 from ._transaction import Transaction as Transaction
-from ._update import encode_keeping, encode_like, inherit, remember_numbers
+from ._update import (
+    encode_keeping,
+    encode_like,
+    encode_typed,
+    inherit,
+    remember_numbers,
+)
 from ._values import (
     Duration,
     Item,
     Key,
+    V,
     decode,
     encode_body,
     key_bytes,
@@ -139,6 +153,7 @@ class Client:
         with the code "closed"."""
         self.calls.current().pool.close()
 
+    @overload
     def table(
         self,
         name: str,
@@ -146,10 +161,35 @@ class Client:
         timeout: Optional[Duration] = None,
         read: Optional[str] = None,
         acks: Optional[str] = None,
-    ) -> Table:
+    ) -> Table[Any]:
+        ...
+
+    @overload
+    def table(
+        self,
+        name: str,
+        model: Type[V],
+        *,
+        timeout: Optional[Duration] = None,
+        read: Optional[str] = None,
+        acks: Optional[str] = None,
+    ) -> Table[V]:
+        ...
+
+    def table(
+        self,
+        name: str,
+        model: Optional[type] = None,
+        *,
+        timeout: Optional[Duration] = None,
+        read: Optional[str] = None,
+        acks: Optional[str] = None,
+    ) -> Table[Any]:
         """Returns a Table for reading and writing items. Does not check that it exists.
         The options apply to all calls made with it:
 
+        model    a dataclass or TypedDict. Values are then objects of that type, and one
+                 that does not fit raises WrongType. Selections remain dicts
         timeout  default: the client's timeout
         read     "committed" is the default. "uncommitted" returns the leader's latest
                  value even if it is not replicated yet. "any" reads from any replica:
@@ -157,7 +197,11 @@ class Client:
         acks     what a write waits for: "none", "leader" or "all"; default: the table's
                  setting
         """
-        return Table(self.calls, name, seconds(timeout), read, acks)
+        if model is not None and not _types.is_record(model):
+            raise TypeError(f"expected a dataclass or a TypedDict, not {model!r}")
+        table: Table[Any] = Table(self.calls, name, seconds(timeout), read, acks)
+        table._model = model
+        return table
 
     async def transaction(
         self,
@@ -190,7 +234,7 @@ class Client:
         items: Iterable[Tuple[_commit.AnyTable, Key]],
         *,
         timeout: Optional[Duration] = None,
-    ) -> List[Optional[Item]]:
+    ) -> List[Optional[Item[Any]]]:
         """Returns items of any tables as of one moment, with None for a missing one:
         client.read([(accounts, "a"), (accounts, "b")]). For an item with a partition
         key, pass table.within(partition_key)."""
@@ -273,11 +317,12 @@ class Client:
         return seconds(timeout) or self.calls.settings.timeout
 
 
-class Table:
+class Table(Generic[V]):
     """The items of one table. Common arguments:
 
     key              str or bytes; 1 to 1,024 bytes long
-    value            str, bytes, or anything JSON can represent
+    value            str, bytes, or anything JSON can represent, including a dataclass,
+                     a Decimal, and a datetime with a time zone
     ttl              seconds, "30m", a timedelta, or "none"; default: the table's
     partition_key    items with the same one are in the same partition; part of their
                      identity
@@ -305,13 +350,14 @@ class Table:
         self.acks = acks
         self._read = read
         self._partition_key: Optional[bytes] = None
+        self._model: Optional[type] = None
 
     def __repr__(self) -> str:
         return f"<kvs table {self.name!r}>"
 
-    def within(self, partition_key: Key) -> Table:
-        """Returns a Table whose calls all have this partition key. Its lists and
-        queries return only the items with that key."""
+    def within(self, partition_key: Key) -> Table[V]:
+        """Returns a Table whose calls all have this partition key. Its lists, queries
+        and watches return only the items with that key."""
         table = copy.copy(self)
         table._partition_key = self._check_within(
             key_bytes(partition_key, "partition key")
@@ -324,7 +370,7 @@ class Table:
         *,
         select: Optional[str] = None,
         partition_key: Optional[Key] = None,
-    ) -> Optional[Item]:
+    ) -> Optional[Item[V]]:
         """Returns the item, or None if it does not exist."""
         operation = self._place(Operation("get", key, partition_key, select=select))
         return _make_item(await self._send_alone(operation), operation)
@@ -336,7 +382,7 @@ class Table:
         *,
         timeout: Duration = "30s",
         partition_key: Optional[Key] = None,
-    ) -> Optional[Item]:
+    ) -> Optional[Item[V]]:
         """Waits until the item exists, or with `version` until it changes or is
         deleted; with version="*" until it is deleted. After that, or when the timeout
         is over, returns what `get` returns."""
@@ -356,7 +402,7 @@ class Table:
     async def put(
         self,
         key: Key,
-        value: Any,
+        value: V,
         *,
         ttl: Optional[Duration] = None,
         if_absent: bool = False,
@@ -365,11 +411,13 @@ class Table:
         content_type: Optional[str] = None,
         partition_key: Optional[Key] = None,
         where: Optional[str] = None,
+        upsert: bool = False,
         idempotency_key: Optional[str] = None,
     ) -> str:
         """Writes the item and returns its version.
 
         if_absent  raise ConditionFailed if the item exists
+        upsert     for `where`, a missing item counts as {}
         indexes    for indexes without a path: {"tag": "red"} or {"tag": ["a", "b"]}
         """
         write = self.batch().put(
@@ -382,6 +430,7 @@ class Table:
             content_type=content_type,
             partition_key=partition_key,
             where=where,
+            upsert=upsert,
         )
         return str(await self._write(write, idempotency_key))
 
@@ -391,19 +440,22 @@ class Table:
         patch: Patch,
         *,
         where: Optional[str] = None,
+        upsert: bool = False,
         select: Optional[str] = None,
         if_version: Optional[str] = None,
         ttl: Optional[Duration] = None,
         partition_key: Optional[Key] = None,
         idempotency_key: Optional[str] = None,
-    ) -> Optional[Item]:
+    ) -> Optional[Item[Any]]:
         """Changes a part of a JSON value, completely or not at all. Returns the item
         with its new version, or None if it does not exist. Only with `select` does the
         result have a value. Raises PatchFailed if the patch does not fit the value.
 
-        patch  a dict is merged into the value, and None removes a member (RFC 7396).
-               A list is a JSON Patch (RFC 6902); see also kvs.increment
-        ttl    default: the item keeps its deadline
+        patch   a dict is merged into the value, and None removes a member (RFC 7396).
+                In place of a member's value, it can have kvs.NOW or an operator, such
+                as kvs.increment(1) or kvs.union("tea"). A list is a JSON Patch
+        upsert  a missing item counts as {}, also for `where`, and is created
+        ttl     default: the item keeps its deadline
         """
         write = self.batch().patch(
             key,
@@ -413,21 +465,22 @@ class Table:
             if_version=if_version,
             ttl=ttl,
             partition_key=partition_key,
+            upsert=upsert,
         )
-        item: Optional[Item] = await self._write(write, idempotency_key)
+        item: Optional[Item[Any]] = await self._write(write, idempotency_key)
         return item
 
     async def update(
         self,
         key: Key,
-        change: Callable[[Optional[Item]], Any],
+        change: Callable[[Optional[Item[V]]], Optional[V]],
         *,
         ttl: Optional[Duration] = None,
         indexes: Optional[Mapping[str, Any]] = None,
         content_type: Optional[str] = None,
         partition_key: Optional[Key] = None,
         as_put: bool = False,
-    ) -> Any:
+    ) -> Optional[V]:
         """Changes an item that others may change at the same time, and returns the new
         value.
 
@@ -443,18 +496,24 @@ class Table:
         read = self._place(Operation("get", key, partition_key))
         while True:
             reply = await self._until(deadline)._send_alone(read, envelope=True)
-            old = None if reply is None else Item(reply.value)
+            old = None if reply is None else Item[V](reply.value, self._model)
             numbers = remember_numbers(old)
             began = time.monotonic()
             value = change(old)
             deadline += time.monotonic() - began
             if value is None:
                 return None
-            if old is None or as_put or content_type is not None:
+            if self._model is not None:
+                data, new_type = encode_typed(
+                    self._model, None if as_put else old, value
+                )
+                new_type = content_type or new_type
+            elif old is None or as_put or content_type is not None:
                 data, new_type = encode_keeping(numbers, value, content_type)
             else:
                 data, new_type = encode_like(old, numbers, value)
             table = self._until(deadline)
+            table._model = None  # the value is encoded already
             write = table.batch().put(
                 key,
                 data,
@@ -522,7 +581,7 @@ class Table:
         )
         return int(await self._write(write, idempotency_key))
 
-    def batch(self, *, atomic: bool = False) -> Batch:
+    def batch(self, *, atomic: bool = False) -> Batch[V]:
         """Combines operations into one call: await table.batch().put("a", 1).run()
 
         With atomic=True, it is a transaction on this table: either all or none take
@@ -542,12 +601,12 @@ class Table:
         exact: Optional[bool] = None,
         values: bool = True,
         page_size: int = 1000,
-    ) -> AsyncIterator[Item]:
+    ) -> AsyncIterator[Item[V]]:
         """Iterates over the items in the order of their keys, or over those from
         `start` to `end`. This is not a snapshot: items written or deleted in the
         meantime may or may not be included."""
         rest, given = _pages.range_of(
-            self, None, _ANY, prefix, start, end, partition_key, exact
+            self, None, _ANY, None, prefix, start, end, partition_key, exact
         )
         given.update(_pages.form_of(descending, where, select, values), limit=page_size)
         return _pages.iterate(self, rest, given)
@@ -557,6 +616,7 @@ class Table:
         index: str,
         *,
         eq: Any = _ANY,
+        any_of: Optional[Iterable[Any]] = None,
         start: Any = None,
         end: Any = None,
         prefix: Optional[Key] = None,
@@ -567,14 +627,18 @@ class Table:
         exact: Optional[bool] = None,
         values: bool = True,
         page_size: int = 1000,
-    ) -> AsyncIterator[Item]:
+    ) -> AsyncIterator[Item[V]]:
         """Iterates over the items with the value `eq`, in the range from `start` to
         `end`, or whose value begins with `prefix`, in the order of that value.
 
         For a compound index, `eq` is a tuple with values for its first members. The
-        range or prefix then applies to the member after those."""
+        range or prefix then applies to the member after those.
+
+        any_of  up to 32 values for the member after those of `eq`. The range and the
+                order then apply to the later members
+        """
         rest, given = _pages.range_of(
-            self, index or "", eq, prefix, start, end, partition_key, exact
+            self, index or "", eq, any_of, prefix, start, end, partition_key, exact
         )
         given.update(_pages.form_of(descending, where, select, values), limit=page_size)
         return _pages.iterate(self, rest, given)
@@ -584,6 +648,7 @@ class Table:
         index: Optional[str] = None,
         *,
         eq: Any = _ANY,
+        any_of: Optional[Iterable[Any]] = None,
         start: Any = None,
         end: Any = None,
         prefix: Optional[Key] = None,
@@ -594,37 +659,101 @@ class Table:
         values: bool = True,
         limit: int = 100,
         cursor: Optional[str] = None,
-    ) -> Page:
+        before: Optional[str] = None,
+    ) -> Page[V]:
         """Returns one page of a `query`, or without an index, of a `list`. Only the
         last page has fewer than `limit` items.
 
         cursor  `next` of the previous page; None or "" for the first one. All other
                 arguments except `limit` and `select` must stay the same
+        before  `previous` of a page, instead of `cursor`: returns the page before it
         """
         rest, given = _pages.range_of(
-            self, index, eq, prefix, start, end, partition_key
+            self, index, eq, any_of, prefix, start, end, partition_key
         )
         given.update(_pages.form_of(descending, where, select, values))
-        return await _pages.page(self, rest, given, cursor, limit)
+        return await _pages.page(self, rest, given, cursor, before, limit)
 
     async def count(
         self,
         index: Optional[str] = None,
         *,
         eq: Any = _ANY,
+        any_of: Optional[Iterable[Any]] = None,
         start: Any = None,
         end: Any = None,
         prefix: Optional[Key] = None,
         where: Optional[str] = None,
         partition_key: Optional[Key] = None,
     ) -> int:
-        """Counts the items of a `query`, or without an index, of a `list`. The servers
-        visit each of them, so the time grows with the range. This is not a snapshot."""
+        """Counts the items of a `query`, or without an index, of a `list`. With a
+        filter, the time grows with the range. This is not a snapshot."""
         rest, given = _pages.range_of(
-            self, index, eq, prefix, start, end, partition_key
+            self, index, eq, any_of, prefix, start, end, partition_key
         )
         given.update(where=check_text("where", where))
         return await _pages.count(self, rest, given)
+
+    async def stats(
+        self,
+        index: Optional[str] = None,
+        *,
+        of: Optional[str] = None,
+        group_by: Optional[str] = None,
+        eq: Any = _ANY,
+        any_of: Optional[Iterable[Any]] = None,
+        start: Any = None,
+        end: Any = None,
+        prefix: Optional[Key] = None,
+        where: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+    ) -> Any:
+        """Returns the Stats of a `query`, or without an index, of a `list`: a count,
+        and the sum, min, max and average of one member. This is not a snapshot.
+
+        of        the path of that member, such as "$.cents"
+        group_by  a path: the result is then a dict with the Stats for each of its
+                  values. With several paths, "$.a,$.b", the keys are tuples
+        """
+        rest, given = _pages.range_of(
+            self, index, eq, any_of, prefix, start, end, partition_key
+        )
+        given.update(where=check_text("where", where), stats=check_text("of", of))
+        given.update(group_by=check_text("group_by", group_by))
+        return await _pages.stats(self, rest, given)
+
+    def live(
+        self,
+        index: Optional[str] = None,
+        *,
+        eq: Any = _ANY,
+        any_of: Optional[Iterable[Any]] = None,
+        start: Any = None,
+        end: Any = None,
+        prefix: Optional[Key] = None,
+        descending: bool = False,
+        where: Optional[str] = None,
+        select: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        values: bool = True,
+    ) -> Live[V]:
+        """Follows the result of a `query`, or without an index, of a `list`:
+
+            for now in shop.within("ann").live(prefix="order/"):
+                show(now.items)
+
+        The client keeps the whole result in memory."""
+        _, given = _pages.range_of(
+            self, index, eq, any_of, prefix, start, end, partition_key
+        )
+        given.update(_pages.form_of(False, where, select, values))
+        given.update(
+            index=index, exact=None, read=None, values="true" if values else "false"
+        )
+        parameters: Dict[str, Any] = parameters_of(given)
+        path = table_path(self.name, "/live", **parameters)
+        model = self._model if select is None else None
+        return Live(self, path, parameters.get("partition_key"), model, descending)
 
     async def add_index(self, name: str, definition: str, *, wait: bool = True) -> None:
         """Adds a secondary index. If the table already has the same one, that is no
@@ -648,23 +777,21 @@ class Table:
         *,
         after: Optional[str] = None,
         values: bool = True,
-    ) -> Watch:
+    ) -> Watch[V]:
         """Follows the changes of the table, or of the keys that begin with `prefix`.
 
         It begins after the cursor `after`; after="start" begins with all existing
         items. Raises ChangesGone if the changes after the cursor have been discarded.
         """
-        if self._partition_key is not None:
-            raise _errors.InvalidRequest(
-                "a watch follows all partition keys: call it on the table itself"
-            )
         path = table_path(
             self.name,
             "/changes",
             values="true" if values else "false",
             prefix=None if prefix is None else key_bytes(prefix, "prefix"),
+            partition_key=self._partition_key,
         )
-        watch = Watch(self, path, after or "")
+        feed = Feed(self, path, self._partition_key, after or "")
+        watch: Watch[V] = Watch(feed, self._model)
         if not after:
             await watch.poll(0)
         return watch
@@ -687,19 +814,21 @@ class Table:
         value    stored in the lock's item, for example to show who holds the lock
         on_lost  called when the lock is lost; the end of `with` raises LockLost
         """
-        table = Table(self.calls, self.name, self.timeout, read=None, acks="all")
+        table: Table[Any] = Table(
+            self.calls, self.name, self.timeout, read=None, acks="all"
+        )
         table._partition_key = self._partition_key
         return Lock(table, key, ttl, wait, value, on_lost)
 
     def _deadline(self) -> float:
         return time.monotonic() + self.timeout
 
-    def _with_timeout(self, timeout: float) -> Table:
+    def _with_timeout(self, timeout: float) -> Table[Any]:
         table = copy.copy(self)
         table.timeout = max(timeout, 0.001)
         return table
 
-    def _until(self, deadline: float) -> Table:
+    def _until(self, deadline: float) -> Table[Any]:
         return self._with_timeout(deadline - time.monotonic())
 
     def _check_within(self, partition_key: Optional[bytes]) -> Optional[bytes]:
@@ -714,9 +843,11 @@ class Table:
 
     def _place(self, operation: Operation) -> Operation:
         operation.partition_key = self._check_within(operation.partition_key)
+        if operation.members.get("select") is None:
+            operation.model = self._model
         return operation
 
-    async def _write(self, write: Batch, idempotency_key: Optional[str]) -> Any:
+    async def _write(self, write: Batch[Any], idempotency_key: Optional[str]) -> Any:
         """Sends a write in one request with other concurrent writes, or alone if it has
         an idempotency key or a large value."""
         operation = write.operations[0]
@@ -767,6 +898,7 @@ class Table:
             acks=None if is_get else self.acks,
             format="envelope" if envelope else None,
             where=members.get("where"),
+            upsert="true" if members.get("upsert") else None,
             select=members.get("select"),
         )
         body, content_type = operation.content
@@ -831,5 +963,5 @@ def _check_version(reply: Reply) -> None:
         raise ValueError("it has no ETag")
 
 
-def _make_item(reply: Optional[Reply], operation: Operation) -> Optional[Item]:
+def _make_item(reply: Optional[Reply], operation: Operation) -> Optional[Item[Any]]:
     return None if reply is None else operation.item_in(reply)

@@ -10,11 +10,15 @@ from pathlib import Path
 from textwrap import indent
 
 HELPDESK = """\
+on the screen: 25
 closed: True False
-votes: 1 2
-open with the tag paper: 24
+on the screen: ['leave']
+hours: 0.1 0.3
+by status: ('closed', 0) ('open', Decimal('0.3'))
+with paper and 'printer 2': 6
 20 tickets from Printer 24
 4 tickets from Printer 4
+20 tickets from Printer 24
 """
 WALLETS = """\
 ann: True

@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: MIT
+"""Adds up the statistics of pages; see "Statistics" in sdk/client/protocol.md."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from decimal import Context, Decimal
+from typing import Any, Dict, Optional, Sequence, Union
+
+Number = Union[int, Decimal]
+
+# Twice the digits of a server's sums, and independent of the program's own context.
+_ARITHMETIC = Context(prec=76)
+_AVERAGES = Context(prec=28)
+
+
+@dataclass(frozen=True)
+class Stats:
+    """Describes one member of the items of a query. A number with a fraction is an
+    exact Decimal.
+
+    count          of the items
+    number_count   of those in which the member is neither missing nor null
+    sum            0 without numbers
+    min, max       None without numbers, like `average`
+    """
+
+    count: int = 0
+    number_count: int = 0
+    sum: Number = 0
+    min: Optional[Number] = None
+    max: Optional[Number] = None
+
+    @property
+    def average(self) -> Optional[Decimal]:
+        if self.number_count == 0:
+            return None
+        return _AVERAGES.divide(self.sum, self.number_count)
+
+    def _with_group(self, group: Dict[str, Any]) -> Stats:
+        more = group["stats"][0] if group["stats"] else {"count": 0, "sum": 0}
+        is_whole = isinstance(self.sum, int) and isinstance(more["sum"], int)
+        return Stats(
+            self.count + group["count"],
+            self.number_count + more["count"],
+            self.sum + more["sum"]
+            if is_whole
+            else _ARITHMETIC.add(self.sum, more["sum"]),
+            min(_numbers(self.min, more.get("min")), default=None),
+            max(_numbers(self.max, more.get("max")), default=None),
+        )
+
+
+def _numbers(*numbers: Optional[Number]) -> Sequence[Number]:
+    return [number for number in numbers if number is not None]
+
+
+def add_groups(totals: Dict[Any, Stats], groups: Sequence[Dict[str, Any]]) -> None:
+    for group in groups:
+        by = group["by"][0] if len(group["by"]) == 1 else tuple(group["by"])
+        totals[by] = totals.get(by, Stats())._with_group(group)
