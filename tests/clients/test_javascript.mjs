@@ -92,7 +92,6 @@ test('filters, patches and within refuse what could be misread', async () => {
     () => table.page('tag', { eq: ['a', undefined] }),
     () => table.page({ limit: 0 }),
     () => mine.get('k', { partitionKey: 'yours' }),
-    () => mine.watch(),
   ]) {
     await assert.rejects(async () => call(), kvs.InvalidRequest, String(call));
   }
@@ -110,7 +109,7 @@ test('selections keep large integers, and a failed patch has a class', async () 
   assert.deepEqual((await mine.page({ select: '$' })).items[0].value, {
     n: big + 2n,
   });
-  await assert.rejects(mine.patch('k', kvs.increment('/a/b')), kvs.PatchFailed);
+  await assert.rejects(mine.patch('k', kvs.increment('/n/b')), kvs.PatchFailed);
   await mine.delete('k');
 });
 
@@ -521,7 +520,7 @@ test('the README says what works', async () => {
     server.close();`);
   assert.match(
     said,
-    /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n){ title: 'Printer' } null 1\n1 \d+-\d+\nput 45\nfalse\n$/,
+    /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n){ title: 'Printer' } null 1\n1 \d+-\d+\n2 2\n1 enter\nput 45\nfalse\n$/,
   );
   assert.equal(visits, 'visit 1, visit 2\ntrue\n');
 });

@@ -3,7 +3,12 @@
 import {
   connect,
   ConditionFailed,
+  exactly,
+  ifMissing,
   increment,
+  maximum,
+  NOW,
+  union,
   where,
   type Page,
   type Item,
@@ -37,7 +42,7 @@ export async function allowed(): Promise<void> {
   const exact: bigint = await client.table('counts').add('n', 1n);
   await orders
     .batch({ atomic: true })
-    .put('1', {}, { ifVersion: version })
+    .put('1', { customer: 'ann', total: 1 }, { ifVersion: version })
     .delete('2')
     .run();
   if (new Error() instanceof ConditionFailed) console.log(sum, exact, changed);
@@ -74,4 +79,89 @@ export async function allowed(): Promise<void> {
   await orders.update('42', (item) => item.value);
   // @ts-expect-error: it may be null
   console.log((await orders.get('42')).value);
+}
+
+interface Ticket {
+  votes: number;
+  status: 'open' | 'paid';
+  tags: string[];
+  at: string;
+  note?: string;
+  owner: { name: string; age: number };
+  by: Record<string, { cents: number }>;
+}
+
+export async function documents(): Promise<unknown[]> {
+  const client = connect();
+  const t = client.table<Ticket, 'inbox'>('t');
+  const untyped = client.table('t');
+  await t.patch(
+    'k',
+    {
+      votes: increment(1),
+      status: exactly('paid'),
+      tags: union('a'),
+      at: ifMissing(NOW),
+      note: null,
+      by: { '2027-01': { cents: increment(5) }, gone: null },
+    },
+    { upsert: true },
+  );
+  await t.patch('k', {
+    at: maximum(NOW),
+    votes: maximum(3),
+    owner: { age: 1 },
+  });
+  await t.patch('k', increment('/votes'));
+  await untyped.patch('k', { anything: increment(1), a: { b: null } });
+  client.operations().patch(t, 'k', { votes: increment() }).get(t, 'k');
+  const part = (await t.get('k', { select: '$.votes, $.owner.name' }))!.value;
+  const allowed: [number, string, unknown, number | undefined, number] = [
+    part.votes,
+    part.owner.name,
+    (await untyped.get('k', { select: '$.votes' }))!.value.other,
+    (await t.stats('inbox', { of: '$.votes', groupBy: '$.status' })).get('open')
+      ?.sum,
+    (await t.stats({ of: '$.votes' })).sum,
+  ];
+
+  // @ts-expect-error: misspelt
+  await t.patch('k', { vots: 1 });
+  // @ts-expect-error: not a number
+  await t.patch('k', { votes: 'many' });
+  // @ts-expect-error: not a number
+  await t.patch('k', { status: increment(1) });
+  // @ts-expect-error: not a string
+  await t.patch('k', { tags: union(1) });
+  // @ts-expect-error: it is required
+  await t.patch('k', { votes: null });
+  // @ts-expect-error: not a ticket
+  t.batch().put('k', { votes: 1 });
+  const batch = t.within('p').batch();
+  // @ts-expect-error: misspelt
+  batch.patch('k', { owner: { nme: 'a' } });
+  // @ts-expect-error: misspelt
+  client.operations().patch(t, 'k', { vots: 1 });
+  // @ts-expect-error: not selected
+  console.log(part.status);
+  // @ts-expect-error: not selected
+  console.log(part.owner.age);
+  // @ts-expect-error: no such index
+  await t.page('inbx');
+  // @ts-expect-error: no such option
+  await t.page('inbox', { limt: 1 });
+  for await (const item of t.list('', { values: false })) {
+    // @ts-expect-error: it has no value
+    console.log(item.value.votes);
+  }
+  for await (const change of await t.watch()) {
+    if (change.kind === 'put') console.log(change.value.votes);
+    // @ts-expect-error: it may be a delete
+    console.log(change.value.votes);
+  }
+  for await (const now of t.live('inbox', { select: '$.votes' })) {
+    // @ts-expect-error: not selected
+    console.log(now.items[0]?.value.votes, now.items[0]?.value.at);
+  }
+  return allowed;
 }

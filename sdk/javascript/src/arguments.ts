@@ -30,6 +30,7 @@ const LIST = [
 ];
 const COUNT = [
   'eq',
+  'anyOf',
   'prefix',
   'start',
   'end',
@@ -37,7 +38,7 @@ const COUNT = [
   'where',
   'signal',
 ];
-const PAGE = ['descending', 'select', 'values', 'limit', 'cursor'];
+const PAGE = ['descending', 'select', 'values', 'limit', 'cursor', 'before'];
 
 const RULES = {
   get: { takes: ['select', 'partitionKey', 'signal'], refuses: ['where'] },
@@ -46,8 +47,11 @@ const RULES = {
     takes: ['version', 'timeout', 'partitionKey', 'signal'],
     refuses: [...CONDITIONS, 'where'],
   },
-  put: { takes: [...CONTENT, ...CONDITIONS, ...WRITE], ignores: [] },
-  patch: { takes: ['ifVersion', 'select', 'ttl', ...WRITE], ignores: [] },
+  put: { takes: [...CONTENT, ...CONDITIONS, 'upsert', ...WRITE], ignores: [] },
+  patch: {
+    takes: ['ifVersion', 'select', 'ttl', 'upsert', ...WRITE],
+    ignores: [],
+  },
   update: {
     takes: [...CONTENT, 'asPut', 'partitionKey', 'signal'],
     ignores: [],
@@ -68,9 +72,17 @@ const RULES = {
     ignores: [...HINTS, 'partitionKey'],
   },
   list: { takes: LIST, ignores: HINTS },
-  query: { takes: ['eq', 'prefix', ...LIST], ignores: HINTS },
+  query: { takes: ['eq', 'anyOf', 'prefix', ...LIST], ignores: HINTS },
   page: { takes: [...COUNT, ...PAGE], ignores: [...HINTS, 'exact'] },
   count: { takes: COUNT, ignores: [...HINTS, ...PAGE, 'exact'] },
+  stats: {
+    takes: [...COUNT, 'of', 'groupBy'],
+    ignores: [...HINTS, 'descending', 'exact'],
+  },
+  live: {
+    takes: [...COUNT, 'descending', 'select', 'values'],
+    ignores: [...HINTS, 'exact', 'pageSize'],
+  },
   addIndex: { takes: ['wait', 'signal'], ignores: [] },
   dropIndex: { takes: ['signal'], ignores: [] },
   watch: {
@@ -159,4 +171,10 @@ export function boundOf(bound: unknown): unknown {
 export function eqOf(eq: unknown): unknown {
   if (Array.isArray(eq) && eq.length > 0) return Array.from(eq, storedFormOf);
   return eq === undefined ? undefined : storedFormOf(eq);
+}
+
+export function anyOfOf(anyOf: unknown): unknown {
+  if (anyOf === undefined) return undefined;
+  if (Array.isArray(anyOf) && anyOf.length > 0) return eqOf(anyOf);
+  throw new InvalidRequest('anyOf must be an array with at least one value');
 }

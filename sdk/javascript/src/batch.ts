@@ -6,7 +6,7 @@
 
 import { checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
-import { encodePatch, type Patch } from './documents.js';
+import { encodePatch, type Patch } from './patches.js';
 import {
   BatchFailed,
   InvalidRequest,
@@ -45,7 +45,7 @@ const WHOLE = '4294967295-0';
 /** Any number of operations in one call. Those on the same partition take
  * effect in order, the others in any order. The methods are those of Table,
  * and all of them accept `where`. */
-export class Batch {
+export class Batch<T = any> {
   /** @internal */
   readonly operations: Operation[] = [];
 
@@ -63,7 +63,7 @@ export class Batch {
     return this.append('get', key, options, { select: options?.select });
   }
 
-  put(key: Key, value: unknown, options: PutOptions = {}): this {
+  put(key: Key, value: T, options: PutOptions = {}): this {
     const [data, contentType] = encode(value, options.contentType);
     const members = {
       content_type: contentType,
@@ -71,14 +71,20 @@ export class Batch {
       if_absent: options.ifAbsent,
       if_version: options.ifVersion,
       indexes: options.indexes,
+      upsert: options.upsert || undefined,
     };
     return this.append('put', key, options, members, data);
   }
 
-  patch(key: Key, patch: Patch, options: PatchOptions = {}): this {
-    const encoded = encodePatch(patch);
+  patch(key: Key, patch: Patch<T>, options: PatchOptions = {}): this {
+    const encoded = encodePatch(patch as Patch);
     const { select, ifVersion, ttl } = options;
-    const members = { select, if_version: ifVersion, ttl: ttlText(ttl) };
+    const members = {
+      select,
+      if_version: ifVersion,
+      ttl: ttlText(ttl),
+      upsert: options.upsert || undefined,
+    };
     this.append('patch', key, options, members);
     this.operations.at(-1)!.patch = encoded;
     return this;

@@ -53,14 +53,23 @@ export class Client {
 
   /** Returns a Table for reading and writing items. Does not check that it
    * exists. */
-  table<T = any>(name: string, options: TableOptions = {}): Table<T> {
+  table<T = any, I extends string = string>(
+    name: string,
+    options: TableOptions = {},
+  ): Table<T, I> {
     checkOptions('table', options);
     const { session } = this;
     const timeout = options.timeout
       ? milliseconds(options.timeout)
       : session.timeout;
     const scope = session.scope.with(options.signal);
-    return new Table<T>(session, checkTableName(name), options, timeout, scope);
+    return new Table<T, I>(
+      session,
+      checkTableName(name),
+      options,
+      timeout,
+      scope,
+    );
   }
 
   /** Calls `work` with a Transaction, commits its writes completely or not at

@@ -4,7 +4,7 @@
 import { checkOptions } from './arguments.js';
 import type { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
-import type { Patch } from './documents.js';
+import type { Patch } from './patches.js';
 import { InvalidRequest, KvsError } from './errors.js';
 import { Operation, type Kind } from './operation.js';
 import type {
@@ -96,13 +96,15 @@ export abstract class Writes {
   }
 
   /** A missing item fails the transaction. */
-  patch(
-    table: Table,
+  patch<T>(
+    table: Table<T>,
     key: Key,
-    patch: Patch,
+    patch: Patch<NoInfer<T>>,
     options?: Own<PatchOptions>,
   ): this {
-    return this.append(Step.of(table, (b) => b.patch(key, patch, options)));
+    return this.append(
+      Step.of(table, (b) => b.patch(key, patch as Patch, options)),
+    );
   }
 
   delete(table: Table, key: Key, options?: Own<VersionOptions>): this {

@@ -4,18 +4,29 @@
 export { Client } from './client.js';
 export { Table } from './table.js';
 export * from './options.js';
+export { escape, where, type Literal } from './filters.js';
 export {
+  append,
+  exactly,
+  ifMissing,
   increment,
-  where,
-  type Literal,
+  maximum,
+  minimum,
+  NOW,
+  union,
+  without,
+  type Merge,
+  type Operator,
   type Patch,
   type PatchStep,
-} from './documents.js';
+} from './patches.js';
+export { Live, type LiveChange, type Snapshot } from './live.js';
+export type { GroupKey, Stats } from './stats.js';
 export type { Page } from './pages.js';
 export { Lock } from './lock.js';
 export { Batch } from './batch.js';
 export { Operations, type ItemName, type ItemsOf } from './commit.js';
 export { Transaction } from './transaction.js';
 export { Item, type Duration, type Key } from './values.js';
-export { Change, Watch } from './watch.js';
+export { Change, Watch, type ChangeOf } from './watch.js';
 export * from './errors.js';

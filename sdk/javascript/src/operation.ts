@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-import { checkText, type EncodedPatch } from './documents.js';
+import { checkText } from './filters.js';
+import type { EncodedPatch } from './patches.js';
 import type { Reply } from './reply.js';
 import { fromUtf8, toUtf8 } from './text.js';
 import {
@@ -106,7 +107,9 @@ export class Operation {
       content_type: reply.headers['content-type'],
       expires_at: Number(reply.headers['kvs-expires-at'] ?? 0),
     };
-    return this.itemOf(members, reply.status === 204 ? undefined : reply.body);
+    // A patch has a body only with `select`.
+    const hasValue = this.kind === 'get' || reply.body.length > 0;
+    return this.itemOf(members, hasValue ? reply.body : undefined);
   }
 
   /** Returns the item with these members and the keys of this operation. */

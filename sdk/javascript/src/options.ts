@@ -87,7 +87,12 @@ export interface TouchOptions extends WriteOptions {
   ttl?: Duration | 'none';
 }
 
-export interface PutOptions extends VersionOptions, TouchOptions {
+export interface Upserting {
+  /** A missing item counts as {}, also for `where`, and is created. */
+  upsert?: boolean;
+}
+
+export interface PutOptions extends VersionOptions, TouchOptions, Upserting {
   /** Write only if the item does not exist, otherwise reject with
    * ConditionFailed. */
   ifAbsent?: boolean;
@@ -97,7 +102,7 @@ export interface PutOptions extends VersionOptions, TouchOptions {
   contentType?: string;
 }
 
-export interface PatchOptions extends VersionOptions, GetOptions {
+export interface PatchOptions extends VersionOptions, GetOptions, Upserting {
   /** Default: the item keeps its deadline. */
   ttl?: Duration | 'none';
 }
@@ -144,6 +149,9 @@ export interface QueryOptions extends ListOptions {
   /** Only items with this value. For a compound index, an array with values for
    * its first members; the range or prefix then applies to the next member. */
   eq?: IndexValue | readonly IndexValue[];
+  /** Up to 32 values for the member after those of `eq`. The range and the
+   * order then apply to the later members. */
+  anyOf?: readonly IndexValue[];
   /** Only items whose value begins with this; without an index, whose key
    * does. */
   prefix?: Key;
@@ -155,12 +163,31 @@ export interface PageOptions extends Omit<QueryOptions, 'exact' | 'pageSize'> {
   /** `next` of the previous page; null or '' for the first one. All other
    * options except `limit` and `select` must stay the same. */
   cursor?: string | null;
+  /** `previous` of a page, instead of `cursor`: returns the page before it. */
+  before?: string | null;
 }
+
+export type LiveOptions = Omit<QueryOptions, 'exact' | 'pageSize'>;
 
 export type CountOptions = Pick<
   QueryOptions,
-  'eq' | 'prefix' | 'start' | 'end' | 'where' | 'partitionKey' | 'signal'
+  | 'eq'
+  | 'anyOf'
+  | 'prefix'
+  | 'start'
+  | 'end'
+  | 'where'
+  | 'partitionKey'
+  | 'signal'
 >;
+
+export interface StatsOptions extends CountOptions {
+  /** The path of the member to describe, such as '$.cents'. */
+  of?: string;
+  /** A path: the result is then a Map with the Stats for each of its values. Up
+   * to four are possible: '$.year,$.month'. */
+  groupBy?: string;
+}
 
 export interface AddIndexOptions extends CallOptions {
   /** false: do not wait until the index is built. */

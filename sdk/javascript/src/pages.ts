@@ -1,17 +1,25 @@
 // SPDX-License-Identifier: MIT
 // Reads lists and queries page by page; see "Pages" in sdk/client/protocol.md.
 
-import { boundOf, eqOf, type Bounds } from './arguments.js';
-import { checkText } from './documents.js';
+import { anyOfOf, boundOf, eqOf, type Bounds } from './arguments.js';
+import { checkText } from './filters.js';
 import { InvalidRequest } from './errors.js';
 import { itemsPath } from './indexes.js';
-import type { PageOptions, QueryOptions } from './options.js';
+import { Live } from './live.js';
+import type { PageOptions, QueryOptions, StatsOptions } from './options.js';
 import type { Reply } from './reply.js';
 import { Request } from './request.js';
 import { ACCEPT_LEAN, parsePage } from './response.js';
+import { addGroups, NO_STATS, type GroupKey, type Stats } from './stats.js';
 import type { Table } from './table.js';
 import { now } from './transport.js';
-import { checkKey, Item, query, type Key } from './values.js';
+import {
+  checkKey,
+  Item,
+  parseWithLiterals,
+  query,
+  type Key,
+} from './values.js';
 
 /** Items in one response. */
 const LIMIT_MAX = 1000;
@@ -21,6 +29,9 @@ export interface Page<T = any> {
   items: Item<T>[];
   /** The cursor of the next page, or null if this is the last one. */
   next: string | null;
+  /** For `before`, which returns the page before this one. Null if this is
+   * known to be the first. */
+  previous: string | null;
 }
 
 /** The items that a list or query selects. */
@@ -30,7 +41,11 @@ export class Range<T> {
   private readonly parameters: Bounds;
 
   /** Without an index, this is a range of keys. */
-  constructor(table: Table, index: string | undefined, options: QueryOptions) {
+  constructor(
+    table: Table,
+    private readonly index: string | undefined,
+    options: QueryOptions,
+  ) {
     const { partitionKey, exact, descending, values = true } = options;
     this.table = table.withSignal(options.signal);
     this.path =
@@ -55,17 +70,23 @@ export class Range<T> {
     while (reader.hasMore) yield* (await reader.fetch({ limit })).items;
   }
 
-  async page({ limit = 100, cursor }: PageOptions): Promise<Page<T>> {
+  async page({ limit = 100, cursor, before }: PageOptions): Promise<Page<T>> {
     if (!Number.isInteger(limit) || limit < 1) {
       throw new InvalidRequest(`the limit must be at least 1, not ${limit}`);
     }
-    const reader = this.reader(cursor || undefined);
+    if (cursor && before)
+      throw new InvalidRequest('give either cursor or before, not both');
+    const reader = this.reader(cursor || before || undefined, Boolean(before));
     const items: Item<T>[] = [];
     while (reader.hasMore && items.length < limit) {
       const missing = Math.min(LIMIT_MAX, limit - items.length);
-      items.push(...(await reader.fetch({ limit: missing })).items);
+      const more = (await reader.fetch({ limit: missing })).items;
+      items.splice(before ? 0 : items.length, 0, ...more);
     }
-    return { items, next: reader.cursor ?? null };
+    const [on, back] = [reader.cursor ?? null, reader.opposite ?? null];
+    return before
+      ? { items, next: back, previous: on }
+      : { items, next: on, previous: back };
   }
 
   async count(): Promise<number> {
@@ -75,20 +96,53 @@ export class Range<T> {
     return total;
   }
 
-  private reader(cursor?: string): PageReader {
-    return new PageReader(this.table, this.path, this.parameters, cursor);
+  async stats({
+    of,
+    groupBy,
+  }: StatsOptions): Promise<Stats | Map<GroupKey, Stats>> {
+    if (of === undefined && groupBy === undefined)
+      throw new InvalidRequest('stats needs `of` or `groupBy`; or use count');
+    const stats = checkText('of', of);
+    const asked = {
+      count: true,
+      stats,
+      group_by: checkText('groupBy', groupBy),
+    } as const;
+    const reader = this.reader();
+    const totals = new Map<GroupKey, Stats>();
+    while (reader.hasMore)
+      addGroups(totals, (await reader.fetch(asked)).groups);
+    return groupBy ? totals : (totals.get('[]') ?? { ...NO_STATS });
+  }
+
+  live(): Live<T> {
+    const { table, index } = this;
+    const { order, exact, read, values = true, ...rest } = this.parameters;
+    const path = `${table.path}/live${query({ ...rest, index, values })}`;
+    const partitionKey = rest.partition_key as Key | undefined;
+    if (partitionKey !== undefined) checkKey(partitionKey);
+    return new Live(table, path, partitionKey, order === 'desc');
+  }
+
+  private reader(cursor?: string, isBackwards = false): PageReader {
+    const { table, path, parameters } = this;
+    return new PageReader(table, path, parameters, isBackwards, cursor);
   }
 }
 
 /** Requests the pages of one range, one after the other. */
 class PageReader {
   hasMore = true;
+  /** Leads back from the first page that was read, or is null. */
+  opposite?: string | null;
   private deadline?: number;
 
   constructor(
     private readonly table: Table,
     private readonly path: string,
     private readonly parameters: Bounds,
+    private readonly isBackwards: boolean,
+    /** Leads on, in the direction of reading. */
     public cursor?: string,
   ) {}
 
@@ -96,7 +150,8 @@ class PageReader {
     const { table, parameters, cursor } = this;
     const partitionKey = parameters.partition_key as Key | undefined;
     if (partitionKey !== undefined) checkKey(partitionKey);
-    const path = this.path + query({ ...parameters, ...more, cursor });
+    const place = this.isBackwards ? { before: cursor } : { cursor };
+    const path = this.path + query({ ...parameters, ...more, ...place });
     const request = new Request('GET', path, {
       routingKey: partitionKey,
       headers: 'count' in more ? [] : [ACCEPT_LEAN],
@@ -106,17 +161,20 @@ class PageReader {
     this.deadline ??= now() + table.timeout;
     const page = (await table.call(request, this.deadline - now())).value;
     if (page.items?.length > 0 || page.examined > 0) this.deadline = undefined;
-    this.cursor = page.next || undefined;
+    const { next, previous } = page;
+    if (this.opposite === undefined)
+      this.opposite = (this.isBackwards ? next : previous) || null;
+    this.cursor = (this.isBackwards ? previous : next) || undefined;
     this.hasMore = this.cursor !== undefined;
     return page;
   }
 }
 
 function boundsOf(index: string | undefined, options: QueryOptions): Bounds {
-  const { eq, start, end, prefix } = options;
+  const { eq, anyOf, start, end, prefix } = options;
   if (index === undefined) {
-    if (eq !== undefined)
-      throw new InvalidRequest('eq needs the name of an index');
+    if (eq !== undefined || anyOf !== undefined)
+      throw new InvalidRequest('eq and anyOf need the name of an index');
     return {
       prefix: boundOf(prefix),
       start: boundOf(start),
@@ -129,6 +187,7 @@ function boundsOf(index: string | undefined, options: QueryOptions): Bounds {
   }
   return {
     eq: eqOf(eq),
+    in: anyOfOf(anyOf),
     from: boundOf(start),
     to: boundOf(end),
     prefix: boundOf(prefix),
@@ -143,4 +202,8 @@ function parseItems(reply: Reply): void {
 function parseCount(reply: Reply): void {
   reply.value = JSON.parse(reply.text);
   if (!Number.isInteger(reply.value.count)) throw new Error('it has no count');
+  // Sums keep their digits.
+  reply.value.groups = reply.value.groups
+    ? (parseWithLiterals(reply.text) as any).groups
+    : [];
 }

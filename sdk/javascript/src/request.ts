@@ -10,7 +10,7 @@ import type { Data, Key } from './values.js';
 export const LONG_POLL_MAX = 30_000;
 
 const ITEM_PATH =
-  /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes)\b|restore\b|transactions\b)/;
+  /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes|live)\b|restore\b|transactions\b)/;
 
 /** An item whose key has the segment "." or "..": what precedes the key, the
  * key, and a query. */

@@ -3,7 +3,7 @@ import { boundOf, checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
-import type { Patch } from './documents.js';
+import type { Patch } from './patches.js';
 import {
   ConditionFailed,
   InvalidRequest,
@@ -12,7 +12,9 @@ import {
   TooLarge,
   Unavailable,
 } from './errors.js';
+import { Feed } from './feed.js';
 import { addIndex, defineIndex, dropIndex, waitUntilBuilt } from './indexes.js';
+import type { Live } from './live.js';
 import { Lock } from './lock.js';
 import { Operation } from './operation.js';
 import type {
@@ -21,11 +23,13 @@ import type {
   CountOptions,
   GetOptions,
   ListOptions,
+  LiveOptions,
   LockOptions,
   PageOptions,
   PatchOptions,
   PutOptions,
   QueryOptions,
+  StatsOptions,
   TableOptions,
   TouchOptions,
   UpdateOptions,
@@ -39,7 +43,9 @@ import type { Reply } from './reply.js';
 import { LONG_POLL_MAX, Request } from './request.js';
 import type { Session } from './session.js';
 import { Sharing } from './share.js';
+import type { GroupKey, Stats } from './stats.js';
 import { now, type Header } from './transport.js';
+import type { Shape, Value } from './types.js';
 import { encodeLike, inherit, writerFor } from './update.js';
 import {
   encode,
@@ -57,6 +63,8 @@ import { Watch } from './watch.js';
 /** Larger values are sent in a request of their own. */
 const SHARED_SIZE_MAX = 64 << 10;
 
+type Grouped = StatsOptions & { groupBy: string };
+
 interface ItemRequestOptions {
   /** The idempotency key. */
   key?: string;
@@ -69,8 +77,11 @@ interface ItemRequestOptions {
 
 /** The items of one table. Keys are strings or bytes. Values are strings, a
  * Uint8Array, or anything JSON can represent; integers beyond 2^53 are
- * bigint. */
-export class Table<T = any> {
+ * bigint.
+ *
+ * T is the type of its values, and I has the names of its indexes. Only the
+ * compiler checks them. */
+export class Table<T = any, I extends string = string> {
   /** @internal */
   readonly path: string;
   private readonly writes: Sharing;
@@ -97,9 +108,9 @@ export class Table<T = any> {
     this.gets = new Sharing(this);
   }
 
-  /** Returns a Table whose calls all have this partition key. Its lists and
-   * queries return only the items with that key. */
-  within(partitionKey: Key): Table<T> {
+  /** Returns a Table whose calls all have this partition key. Its lists,
+   * queries and watches return only the items with that key. */
+  within(partitionKey: Key): Table<T, I> {
     keyBytes(partitionKey);
     const { session, name, options, timeout, scope } = this;
     return new Table(
@@ -113,10 +124,10 @@ export class Table<T = any> {
   }
 
   /** Resolves to the item, or null if it does not exist. */
-  async get(
+  async get<const S extends string = never>(
     key: Key,
-    options: GetOptions & CallOptions = {},
-  ): Promise<Item<T> | null> {
+    options: GetOptions & CallOptions & { select?: S } = {},
+  ): Promise<Item<Value<T, S>> | null> {
     checkOptions('get', options);
     const partitionKey = this.checkWithin(options.partitionKey);
     const { select } = options;
@@ -167,11 +178,11 @@ export class Table<T = any> {
    * item with its new version, or to null if it does not exist. Only with
    * `select` does the result have a value. Rejects with PatchFailed if the
    * patch does not fit the value. */
-  async patch(
+  async patch<const S extends string = never>(
     key: Key,
-    patch: Patch,
-    options: PatchOptions & CallOptions = {},
-  ): Promise<Item<Partial<T>> | null> {
+    patch: Patch<T>,
+    options: PatchOptions & CallOptions & { select?: S } = {},
+  ): Promise<Item<Value<T, S, [S] extends [never] ? false : true>> | null> {
     return this.write(this.batch().patch(key, patch, options), options);
   }
 
@@ -214,7 +225,7 @@ export class Table<T = any> {
         old && !asPut && options.contentType === undefined
           ? encodeLike(old, value, writer)
           : encode(value, options.contentType, writer);
-      const write = this.batch().put(key, data, {
+      const write = this.batch().put(key, data as T, {
         ...options,
         contentType,
         ifAbsent: !old,
@@ -276,7 +287,7 @@ export class Table<T = any> {
   /** Combines operations into one call: `await table.batch().put('a',
    * 1).delete('b').run()`. With `atomic`, it is a transaction on this table:
    * either all or none take effect. */
-  batch(options: { atomic?: boolean } = {}): Batch {
+  batch(options: { atomic?: boolean } = {}): Batch<T> {
     checkOptions('batch', options);
     return new Batch(this, options.atomic ?? false);
   }
@@ -284,40 +295,47 @@ export class Table<T = any> {
   /** Iterates over all items in the order of their keys, or over those whose
    * key begins with `prefix`. This is not a snapshot: items written or deleted
    * in the meantime may or may not be included. */
-  list(prefix?: Key, options: ListOptions = {}): AsyncGenerator<Item<T>, void> {
+  list<const S extends string = never, const W extends boolean = true>(
+    prefix?: Key,
+    options: ListOptions & Shape<S, W> = {},
+  ): AsyncGenerator<Item<Value<T, S, W>>, void> {
     checkOptions('list', options);
-    return new Range<T>(this, undefined, { ...options, prefix }).items(
+    return new Range<any>(this, undefined, { ...options, prefix }).items(
       options.pageSize,
     );
   }
 
   /** Iterates over the items with the value `eq`, in the range from `start` to
    * `end`, or whose value begins with `prefix`, in the order of that value. */
-  query(
-    index: string,
-    options: QueryOptions = {},
-  ): AsyncGenerator<Item<T>, void> {
+  query<const S extends string = never, const W extends boolean = true>(
+    index: I,
+    options: QueryOptions & Shape<S, W> = {},
+  ): AsyncGenerator<Item<Value<T, S, W>>, void> {
     checkOptions('query', options);
-    return new Range<T>(this, index ?? '', options).items(options.pageSize);
+    return new Range<any>(this, index ?? '', options).items(options.pageSize);
   }
 
   /** Resolves to one page of a `query`, or without an index, of a `list`. Only
    * the last page has fewer than `limit` items. */
-  page(options?: PageOptions): Promise<Page<T>>;
-  page(index: string, options?: PageOptions): Promise<Page<T>>;
+  page<const S extends string = never, const W extends boolean = true>(
+    options?: PageOptions & Shape<S, W>,
+  ): Promise<Page<Value<T, S, W>>>;
+  page<const S extends string = never, const W extends boolean = true>(
+    index: I,
+    options?: PageOptions & Shape<S, W>,
+  ): Promise<Page<Value<T, S, W>>>;
   async page(
     first?: string | PageOptions,
     second?: PageOptions,
-  ): Promise<Page<T>> {
+  ): Promise<Page> {
     const [index, options] = indexAndOptions('page', first, second);
     return new Range<T>(this, index, options).page(options);
   }
 
-  /** Counts the items of a `query`, or without an index, of a `list`. The
-   * servers visit each of them, so the time grows with the range. This is not a
-   * snapshot. */
+  /** Counts the items of a `query`, or without an index, of a `list`. With a
+   * filter, the time grows with the range. This is not a snapshot. */
   count(options?: CountOptions): Promise<number>;
-  count(index: string, options?: CountOptions): Promise<number>;
+  count(index: I, options?: CountOptions): Promise<number>;
   async count(
     first?: string | CountOptions,
     second?: CountOptions,
@@ -328,6 +346,36 @@ export class Table<T = any> {
       select: undefined,
       values: undefined,
     }).count();
+  }
+
+  /** Describes the items of a `query`, or without an index, of a `list`: their
+   * count, and the sum, min, max and average of one member. This is not a
+   * snapshot. */
+  stats(options: Grouped): Promise<Map<GroupKey, Stats>>;
+  stats(options: StatsOptions): Promise<Stats>;
+  stats(index: I, options: Grouped): Promise<Map<GroupKey, Stats>>;
+  stats(index: I, options: StatsOptions): Promise<Stats>;
+  async stats(
+    first: string | StatsOptions,
+    second?: StatsOptions,
+  ): Promise<unknown> {
+    const [index, options] = indexAndOptions('stats', first, second);
+    return new Range(this, index, options).stats(options);
+  }
+
+  /** Follows the result of a `query`, or without an index, of a `list`: `for
+   * await (const now of shop.live({ prefix: 'order/' })) show(now.items)`. The
+   * client keeps the whole result in memory. The option `signal` ends it. */
+  live<const S extends string = never, const W extends boolean = true>(
+    options?: LiveOptions & Shape<S, W>,
+  ): Live<Value<T, S, W>>;
+  live<const S extends string = never, const W extends boolean = true>(
+    index: I,
+    options?: LiveOptions & Shape<S, W>,
+  ): Live<Value<T, S, W>>;
+  live(first?: string | LiveOptions, second?: LiveOptions): Live {
+    const [index, options] = indexAndOptions('live', first, second);
+    return new Range(this, index, options).live();
   }
 
   /** Adds a secondary index, and waits until it is built, however long that
@@ -356,18 +404,23 @@ export class Table<T = any> {
   /** Follows the changes of a table: `for await (const change of await
    * table.watch('eu:'))`. Rejects with ChangesGone if the changes after the
    * cursor have been discarded. */
-  async watch(prefix?: Key, options: WatchOptions = {}): Promise<Watch<T>> {
+  async watch<const W extends boolean = true>(
+    prefix?: Key,
+    options: WatchOptions & { values?: W } = {},
+  ): Promise<Watch<Value<T, never, W>>> {
     checkOptions('watch', options);
-    if (this.partitionKey) {
-      throw new InvalidRequest(
-        'a watch follows all partition keys: call it on the table itself',
-      );
-    }
     const { after = '', values = true, signal } = options;
     if (prefix === undefined) prefix = (options as { prefix?: Key }).prefix;
-    const parameters = query({ values, prefix: boundOf(prefix) });
+    const parameters = query({
+      values,
+      prefix: boundOf(prefix),
+      partition_key: this.partitionKey,
+    });
     const path = `${this.path}/changes${parameters}`;
-    const watch = new Watch<T>(this.withSignal(signal), path, after);
+    const watch = new Watch<Value<T, never, W>>(
+      new Feed(this.withSignal(signal), path),
+      after,
+    );
     if (!after) await watch.poll(0);
     return watch;
   }
@@ -518,6 +571,7 @@ export class Table<T = any> {
       acks: kind === 'get' ? undefined : this.options.acks,
       format: envelope ? 'envelope' : undefined,
       where: members.where,
+      upsert: members.upsert,
       select: members.select,
     });
     const path = `${this.path}/items/${escape(operation.key)}${parameters}`;
@@ -542,10 +596,10 @@ export class Table<T = any> {
 
 /** Checks the arguments of a method whose index is optional. */
 function indexAndOptions(
-  method: 'page' | 'count',
+  method: 'page' | 'count' | 'stats' | 'live',
   first: string | PageOptions | undefined,
   second: PageOptions | undefined,
-): [string | undefined, PageOptions & QueryOptions] {
+): [string | undefined, PageOptions & QueryOptions & StatsOptions] {
   const hasIndex = typeof first === 'string' || second !== undefined;
   const options = (hasIndex ? second : first) ?? {};
   checkOptions(method, options);

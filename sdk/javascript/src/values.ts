@@ -89,6 +89,11 @@ export class Item<T = any> {
     );
   }
 
+  /** Versions repeat in a table that was deleted and created again. @internal */
+  isSameAs(other: Item<T>): boolean {
+    return toJson(this.row) === toJson(other.row);
+  }
+
   /** Returns an equal item, which decodes a value of its own. @internal */
   copy(): Item<T> {
     return new Item(this.row);
@@ -161,7 +166,7 @@ function bytesOf(o: any, name: string): Uint8Array | undefined {
 }
 
 /** Unlike `instanceof`, this also works across realms, as under Jest. */
-function classNameOf(value: unknown): string {
+export function classNameOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice(8, -1);
 }
 
@@ -253,7 +258,7 @@ export const literalText = (value: unknown): string | undefined =>
     ? value.slice(MARK.length)
     : undefined;
 
-/** Marks a step of a JSON Patch that this client has made. It is never data. */
+/** Marks an operator, or a step that `increment` has made. It is never data. */
 export const OPERATOR = Symbol.for('kvs.operator');
 
 /** Refuses what JSON.stringify would turn into something else. */
@@ -279,10 +284,11 @@ export function toJson(
     if (typeof v === 'number' && !Number.isFinite(v))
       throw new InvalidRequest(`${v} cannot be stored as JSON`);
     if (typeof v === 'object' && v !== null) checkObject(v);
-    if (!allowsOperators && v?.[OPERATOR]) {
+    if (v?.[OPERATOR] && !(allowsOperators && 'path' in v)) {
       throw new InvalidRequest(
-        'increment() would be stored as data here: pass it to patch() as the ' +
-          'whole patch, or in an array with the other steps of a JSON Patch',
+        'an operator would be stored as data here. It must be the value of a ' +
+          'member in the object of patch(), and not within an array or another ' +
+          'operator; increment(path) is a whole patch, or a step of one',
       );
     }
     return v;

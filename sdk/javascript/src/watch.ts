@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: MIT
 // The changes of a table.
 
-import type { Reply } from './reply.js';
-import { LONG_POLL_MAX, Request } from './request.js';
-import { ACCEPT_LEAN, parsePage } from './response.js';
-import type { Table } from './table.js';
-import { escape, Item } from './values.js';
+import type { Feed } from './feed.js';
+import { LONG_POLL_MAX } from './request.js';
+import type { IsAny } from './types.js';
+import { Item } from './values.js';
 
 /** A change of an item. */
 export class Change<T = any> extends Item<T> {
@@ -24,18 +23,26 @@ export class Change<T = any> extends Item<T> {
   }
 }
 
+type WithValue = 'put' | 'copy';
+
+/** In a typed table, only a put or a copy has a value. */
+export type ChangeOf<T> =
+  IsAny<T> extends true
+    ? Change
+    : | (Change<T> & { kind: WithValue })
+      | (Change<undefined> & { kind: Exclude<Change['kind'], WithValue> });
+
 /** The changes of a table, for `for await`. Changes of the same key arrive in
  * order, each at least once. Waits for the next change and survives failures of
  * servers. After an error, iterating again continues at the same change. */
-export class Watch<T = any> implements AsyncIterableIterator<Change<T>> {
-  /** The next change is the last element. */
-  private page: Change<T>[] = [];
+export class Watch<T = any> implements AsyncIterableIterator<ChangeOf<T>> {
+  /** Rows; that of the next change is the last. */
+  private page: unknown[] = [];
   private nextCursor = '';
 
   /** @internal */
   constructor(
-    private readonly table: Table,
-    private readonly path: string,
+    private readonly feed: Feed,
     /** Position of the last change. Store it after handling a change; after a
      * restart, `watch(prefix, { after: cursor })` continues there. The last
      * changes may be repeated. */
@@ -46,30 +53,18 @@ export class Watch<T = any> implements AsyncIterableIterator<Change<T>> {
     return this;
   }
 
-  async next(): Promise<IteratorYieldResult<Change<T>>> {
+  async next(): Promise<IteratorYieldResult<ChangeOf<T>>> {
     while (this.page.length === 0) await this.poll(LONG_POLL_MAX);
-    const value = this.page.pop()!;
+    const value = new Change(this.page.pop()) as ChangeOf<T>;
     if (this.page.length === 0) this.cursor = this.nextCursor;
     return { done: false, value };
   }
 
   /** Fetches the next page. The server may wait up to `wait` ms. @internal */
   async poll(wait: number): Promise<void> {
-    const path = this.path + (this.cursor && `&after=${escape(this.cursor)}`);
-    const reply = await this.table.call(
-      new Request('GET', path, {
-        wait,
-        headers: [ACCEPT_LEAN],
-        parse: parseChanges,
-      }),
-    );
-    this.page = reply.value.changes.reverse();
-    this.nextCursor = reply.value.next;
-    if (this.page.length === 0) this.cursor = this.nextCursor;
+    const { changes, next } = await this.feed.fetch(this.cursor, wait);
+    this.page = changes.reverse();
+    this.nextCursor = next;
+    if (this.page.length === 0) this.cursor = next;
   }
-}
-
-function parseChanges(reply: Reply): void {
-  const { changes, next } = parsePage(reply, 'changes');
-  reply.value = { changes: changes.map((row: any) => new Change(row)), next };
 }

@@ -1,32 +1,11 @@
 // SPDX-License-Identifier: MIT
-// Filters and patches for JSON values.
+// Filters for JSON values.
 
 import { InvalidRequest } from './errors.js';
-import { OPERATOR, toJson } from './values.js';
+import { toJson } from './values.js';
 
 /** What a filter can compare with. */
 export type Literal = string | number | bigint | boolean | null;
-
-/** One operation of a JSON Patch (RFC 6902), or "increment". */
-export interface PatchStep {
-  op: 'add' | 'remove' | 'replace' | 'move' | 'copy' | 'test' | 'increment';
-  /** A JSON Pointer, such as "/author/name". */
-  path: string;
-  value?: unknown;
-  from?: string;
-}
-
-/** An object is merged into the value, and null removes a member (RFC 7396).
- * An array is a JSON Patch. */
-export type Patch =
-  { readonly [member: string]: unknown } | readonly (PatchStep | PatchStep[])[];
-
-export interface EncodedPatch {
-  /** Its member in a line of a batch. */
-  member: 'merge' | 'patch';
-  contentType: string;
-  json: string;
-}
 
 const STRING_OR_PLACEHOLDER = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\{\}/gs;
 
@@ -51,12 +30,10 @@ export function where(
   );
 }
 
-/** Returns a JSON Patch that adds to the number at `path`, a JSON Pointer. A
- * missing member counts as 0. It can also be an element of a longer patch. */
-export function increment(path: string, by: number | bigint = 1): PatchStep[] {
-  const step: PatchStep = { op: 'increment', path, value: by };
-  return [Object.defineProperty(step, OPERATOR, { value: true })];
-}
+/** Returns a pattern for match() or search() that stands for exactly this text:
+ * ``where`search(@.title, ${'(?i)' + escape(word)})` ``. */
+export const escape = (text: string): string =>
+  text.replace(/[\\^$.|?*+()[\]{}-]/g, '\\$&');
 
 function literalOf(value: unknown): string {
   const type = typeof value;
@@ -76,26 +53,4 @@ function literalOf(value: unknown): string {
 export function checkText(name: string, value: unknown): string | undefined {
   if (value === undefined || (typeof value === 'string' && value)) return value;
   throw new InvalidRequest(`${name} must be a string that is not empty`);
-}
-
-export function encodePatch(patch: Patch): EncodedPatch {
-  if (Array.isArray(patch)) {
-    const contentType = 'application/json-patch+json';
-    // A copy of an operator lacks its mark.
-    const steps = patch
-      .flat()
-      .map((step) => (step?.[OPERATOR] ? { ...step } : step));
-    return { member: 'patch', contentType, json: toJson(steps) };
-  }
-  const json = toJson(patch);
-  if (json.startsWith('{')) {
-    return {
-      member: 'merge',
-      contentType: 'application/merge-patch+json',
-      json,
-    };
-  }
-  throw new InvalidRequest(
-    'a patch must be an object (JSON Merge Patch) or an array (JSON Patch)',
-  );
 }
