@@ -25,7 +25,7 @@ if(JAVAC)
   add_custom_command(OUTPUT ${out}/Adapter.class DEPENDS ${java} ${CMAKE_SOURCE_DIR}/sdk/java/build.sh
     COMMAND bash ${CMAKE_SOURCE_DIR}/sdk/java/build.sh ${out}
     COMMAND ${JAVAC} -J-XX:TieredStopAtLevel=1 --release 17 -Xlint:all -Werror -cp ${out}/kvs-client.jar -d ${out}
-      ${KVS_AREA_DIR}/Adapter.java ${KVS_AREA_DIR}/TestJava.java
+      ${KVS_AREA_DIR}/Adapter.java ${KVS_AREA_DIR}/TestJava.java ${KVS_AREA_DIR}/TestJavaDocuments.java
     COMMENT "The client for Java")
   add_custom_target(clients_java ALL DEPENDS ${out}/Adapter.class)
 endif()

@@ -39,6 +39,26 @@ public record Item(String key, String partitionKey, byte[] data, String contentT
     }
 
     /**
+     * Decodes a JSON value as a record. A missing member is null, or an empty Optional.
+     *
+     * @param <T> the type of the value
+     * @param type a record whose components have the types of JSON, BigDecimal, Instant, a local
+     *         date or time, UUID, an enum, a record, or a List, Set, Map or Optional of these
+     * @return the value; null if it was not requested
+     * @throws KvsException INVALID_REQUEST if it does not fit. The message names the field
+     */
+    public <T> T as(Class<T> type) {
+        String place = "in the item '" + key + "', " + type.getSimpleName();
+        return data == null ? null : type.cast(Records.read(type, plain(), place));
+    }
+
+    /** Returns the value in the form that {@link Records} converts. */
+    Object plain() {
+        return Values.kindOf(contentType) == Values.Kind.JSON ? JsonReader.readExact(text())
+                                                              : value();
+    }
+
+    /**
      * Decodes the value as UTF-8, for example to pass JSON to a mapper of your own.
      *
      * @return the text

@@ -31,8 +31,9 @@ public final class Json {
     }
 
     /**
-     * Converts a value to JSON. Also accepts arrays of objects, any Iterable and any Number.
-     * Enums, UUIDs and local dates and times become text. Other times need {@link Values#sortable}.
+     * Converts a value to JSON. Also accepts records, arrays of objects, any Iterable and any
+     * Number. Enums, UUIDs and local dates and times become text. Other times need {@link
+     * Values#sortable}.
      *
      * @param value to convert
      * @return the text, without blanks
@@ -71,13 +72,15 @@ public final class Json {
             out.append(']');
         } else if (value instanceof Object[] array) {
             append(out, Arrays.asList(array), allowsOperators);
+        } else if (value instanceof Record) {
+            append(out, Records.write(value, null), allowsOperators);
         } else {
             appendScalar(out, value);
         }
     }
 
     private static void appendMap(StringBuilder out, Map<?, ?> map, boolean allowsOperators) {
-        if (map instanceof Patch.Operator && !allowsOperators) {
+        if (map instanceof Patch.Step && !allowsOperators) {
             throw KvsException.invalid("Patch.increment would be stored as data here: pass it to "
                     + "patch() as the whole patch, or in a List with the other steps of a JSON Patch");
         }
@@ -91,13 +94,18 @@ public final class Json {
 
     private static void appendScalar(StringBuilder out, Object value) {
         Values.refuseUnsortable(value);
+        if (value instanceof Patch.Operator) {
+            throw KvsException.invalid("an operator would be stored as data here: it must be the "
+                    + "value of a member in the Map of patch(), and not within a List or another operator");
+        }
         if (isText(value)) {
             quote(out, value.toString());
         } else if (value == null || isScalar(value)) {
             out.append(value);
         } else {
             Object what = value instanceof Number ? value : value.getClass().getTypeName();
-            throw KvsException.invalid(what + " cannot be stored as JSON: use a Map, or the output"
+            throw KvsException.invalid(what
+                    + " cannot be stored as JSON: use a record, a Map, or the output"
                     + " of a JSON mapper with contentType(..)");
         }
     }

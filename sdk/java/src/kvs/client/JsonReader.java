@@ -19,17 +19,27 @@ final class JsonReader {
             1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14};
 
     private final String text;
+    private final boolean isExact;
     private int at;
 
-    private JsonReader(String text) {
+    private JsonReader(String text, boolean isExact) {
         this.text = text;
+        this.isExact = isExact;
     }
 
     static Object read(String text) {
-        JsonReader reader = new JsonReader(text);
-        Object value = reader.value(0);
-        reader.skipBlanks();
-        reader.check(reader.at == text.length());
+        return new JsonReader(text, false).whole();
+    }
+
+    /** The same, but each number with a fraction or an exponent is a BigDecimal. */
+    static Object readExact(String text) {
+        return new JsonReader(text, true).whole();
+    }
+
+    private Object whole() {
+        Object value = value(0);
+        skipBlanks();
+        check(at == text.length());
         return value;
     }
 
@@ -188,7 +198,7 @@ final class JsonReader {
             at += peek() == '+' || peek() == '-' ? 1 : 0;
             digits(0);
         }
-        if (at > end || end - first > DIGITS_EXACT) {
+        if (at > end || end - first > DIGITS_EXACT || isExact && at > point) {
             return longNumber(begin, at == point);
         }
         if (at == point) {
@@ -207,7 +217,8 @@ final class JsonReader {
             return whole.bitLength() < Long.SIZE ? (Number) whole.longValue() : whole;
         }
         double near = exact.doubleValue();
-        boolean same = Double.isFinite(near) && exact.compareTo(BigDecimal.valueOf(near)) == 0;
+        boolean same =
+                !isExact && Double.isFinite(near) && exact.compareTo(BigDecimal.valueOf(near)) == 0;
         return same ? (Number) near : exact;
     }
 }

@@ -18,8 +18,8 @@ final class Operation {
     enum Kind {
         GET(Name.PARTITION_KEY, Name.SELECT, Name.WHERE),
         PUT(Name.TTL, Name.IF_ABSENT, Name.IF_VERSION, Name.PARTITION_KEY, Name.INDEXES,
-                Name.CONTENT_TYPE, Name.WHERE),
-        PATCH(Name.WHERE, Name.SELECT, Name.IF_VERSION, Name.TTL, Name.PARTITION_KEY),
+                Name.CONTENT_TYPE, Name.WHERE, Name.UPSERT),
+        PATCH(Name.WHERE, Name.SELECT, Name.IF_VERSION, Name.TTL, Name.PARTITION_KEY, Name.UPSERT),
         DELETE(Name.IF_VERSION, Name.PARTITION_KEY, Name.WHERE),
         TOUCH(Name.TTL, Name.PARTITION_KEY, Name.WHERE),
         ADD(Name.TTL, Name.PARTITION_KEY, Name.WHERE),
@@ -165,6 +165,7 @@ final class Operation {
         putIfSet(members, "select", options.select);
         putIfSet(members, patch instanceof Map ? "merge" : "patch", patch);
         putIfSet(members, "if_present", options.ifPresent ? true : null);
+        putIfSet(members, "upsert", options.upsert ? true : null);
         putIfSet(members, "table", table);
         members.values().removeIf(Objects::isNull);
         return members;

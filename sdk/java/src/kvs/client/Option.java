@@ -4,6 +4,7 @@ package kvs.client;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
@@ -406,5 +407,65 @@ public record Option(String name, Object value) {
             throw KvsException.invalid(time + " is too long");
         }
         return time.toMillis();
+    }
+
+    /**
+     * Allows several values for the member of an index after those of {@link #eq}. The range and
+     * the order then apply to the later members.
+     *
+     * @param values up to 32, like those of eq
+     * @return the option
+     */
+    public static Option anyOf(Object... values) {
+        return Name.ANY_OF.of(values == null ? List.of() : Arrays.asList(values));
+    }
+
+    /**
+     * Reads the page before another one, instead of {@link #cursor}.
+     *
+     * @param previous of that page
+     * @return the option
+     */
+    public static Option before(String previous) {
+        return Name.BEFORE.of(previous);
+    }
+
+    /**
+     * Lets a missing item count as {}, also for {@link #where}, so that a patch creates it.
+     *
+     * @return the option
+     */
+    public static Option upsert() {
+        return Name.UPSERT.of(true);
+    }
+
+    /**
+     * Names the member that {@link Stats} describe.
+     *
+     * @param path such as "$.cents"
+     * @return the option
+     */
+    public static Option statsOf(String path) {
+        return Name.OF.of(path);
+    }
+
+    /**
+     * Names the members by whose values {@link Table#groups} divides the items.
+     *
+     * @param paths up to four, such as "$.year,$.month"
+     * @return the option
+     */
+    public static Option groupBy(String paths) {
+        return Name.GROUP_BY.of(paths);
+    }
+
+    /**
+     * Makes a pattern for the functions match and search of a filter.
+     *
+     * @param text for example from a user
+     * @return a pattern that stands for exactly this text
+     */
+    public static String escape(String text) {
+        return text.replaceAll("[\\\\^$.|?*+()\\[\\]{}-]", "\\\\$0");
     }
 }

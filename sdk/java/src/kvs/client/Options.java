@@ -15,12 +15,15 @@ final class Options {
     enum Name {
         ACKS("acks"),
         AFTER("after"),
+        ANY_OF("anyOf"),
         AS_PUT("asPut"),
+        BEFORE("before"),
         CONTENT_TYPE("contentType"),
         CURSOR("cursor"),
         END("end"),
         EQ("eq"),
         EXACT("exact"),
+        GROUP_BY("groupBy"),
         IDEMPOTENCY_KEY("idempotencyKey"),
         IF_ABSENT("ifAbsent"),
         IF_PRESENT("ifPresent"),
@@ -28,6 +31,7 @@ final class Options {
         INDEXES("indexes"),
         LIMIT("pageSize"),
         MAX_ANSWER("maxAnswer"),
+        OF("statsOf"),
         ORDER("descending"),
         PAGE_LIMIT("limit"),
         PARTITION_KEY("partitionKey"),
@@ -43,6 +47,7 @@ final class Options {
         TOKEN_FILE("tokenFile"),
         TRY_TIMEOUT("tryTimeout"),
         TTL("ttl"),
+        UPSERT("upsert"),
         VALUE("value"),
         VALUES("withoutValues"),
         VERSION("version"),
@@ -76,6 +81,7 @@ final class Options {
     Map<String, Object> indexes;
     String contentType;
     boolean asPut;
+    boolean upsert;
     String where;
     String select;
 
@@ -83,6 +89,7 @@ final class Options {
     Object eq;
     boolean hasEq; // even if it is null
     List<Object> moreEq = List.of(); // for the members after the first
+    List<Object> anyOf = List.of();
     String prefix;
     boolean exact;
     Object start;
@@ -92,6 +99,9 @@ final class Options {
     int pageSize = 1000;
     int limit = 100;
     String cursor = "";
+    String before = "";
+    String of;
+    String groupBy;
     boolean waitsForIndex = true;
 
     // Waiting, changes and locks
@@ -196,6 +206,13 @@ final class Options {
         moreEq = List.of();
     }
 
+    private void setAnyOf(List<?> given) {
+        if (given.isEmpty() || !anyOf.isEmpty()) {
+            throw KvsException.invalid("anyOf must be given once, with at least one value");
+        }
+        anyOf = given.stream().map(Options::member).toList();
+    }
+
     private void set(Name name, Object given) {
         switch (name) {
             case ACKS:
@@ -203,6 +220,21 @@ final class Options {
                 break;
             case AFTER:
                 after = (String) given;
+                break;
+            case ANY_OF:
+                setAnyOf((List<?>) given);
+                break;
+            case BEFORE:
+                before = Objects.requireNonNullElse((String) given, "");
+                break;
+            case GROUP_BY:
+                groupBy = once(groupBy, name, given, "join the paths with commas");
+                break;
+            case OF:
+                of = once(of, name, given, "make a call for each path");
+                break;
+            case UPSERT:
+                upsert = true;
                 break;
             case AS_PUT:
                 asPut = true;

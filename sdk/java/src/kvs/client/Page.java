@@ -8,5 +8,6 @@ import java.util.List;
  *
  * @param items in the order of the list or query
  * @param next the {@link Option#cursor} of the next page, or null if this is the last one
+ * @param previous for {@link Option#before}; null if this page is known to be the first
  */
-public record Page(List<Item> items, String next) {}
+public record Page(List<Item> items, String next, String previous) {}

@@ -9,20 +9,20 @@ import java.util.Queue;
 import java.util.function.Function;
 
 /** Iterates over the items of a list or query, or over changes, and fetches their pages. */
-class Pages<T> implements Iterator<T> {
+final class Pages<T> implements Iterator<T> {
     /**
      * What to fetch.
      *
-     * @param cursorParameter the name of the parameter for the cursor
+     * @param cursorParameter the name of the parameter for the cursor; "before" reads backwards
      * @param routingKey the partition key of all elements, or null
      * @param parser returns the elements of a response
      */
     record Source<T>(String path, String cursorParameter, byte[] routingKey,
             Function<Map<String, Object>, List<T>> parser) {}
 
-    final Table table;
+    private final Table table;
     final Queue<T> page = new ArrayDeque<>();
-    String pageCursor; // with which this page was requested
+    Map<String, Object> last; // the members of the last response
     String nextCursor; // "" for the first page, null after the last one
     Source<T> source;
     private Long deadline; // shared by pages that make no progress; or null
@@ -54,15 +54,20 @@ class Pages<T> implements Iterator<T> {
         return page.remove();
     }
 
-    final void fetchNext() {
+    void fetchNext() {
         if (deadline == null) {
             deadline = table.deadline();
         }
         fetch(0, deadline);
     }
 
-    /** Fetches the next page. The server may wait up to {@code waitMs} until it is not empty. */
-    final void fetch(long waitMs, long until) {
+    /** Fetches a page of changes. The server may wait up to {@code waitMs} until it has some. */
+    Map<String, Object> poll(long waitMs) {
+        fetch(waitMs, table.deadline() + waitMs);
+        return last;
+    }
+
+    private void fetch(long waitMs, long until) {
         String path = source.path;
         if (!nextCursor.isEmpty()) {
             path += "&" + source.cursorParameter + "=" + Values.escape(Values.bytesOf(nextCursor));
@@ -80,12 +85,16 @@ class Pages<T> implements Iterator<T> {
 
     private Reply parse(Reply reply) {
         Map<String, Object> json = Response.page(reply);
-        String next = (String) json.get("next");
+        String next =
+                (String) json.get(source.cursorParameter.equals("before") ? "previous" : "next");
+        if (next == null && source.cursorParameter.equals("after")) {
+            throw new IllegalArgumentException("it has no cursor");
+        }
         page.addAll(source.parser.apply(json));
         if (!page.isEmpty() || json.get("examined") instanceof Long examined && examined > 0) {
             deadline = null;
         }
-        pageCursor = nextCursor;
+        last = json;
         nextCursor = next;
         return reply;
     }

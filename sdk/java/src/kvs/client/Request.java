@@ -15,7 +15,7 @@ final class Request {
     static final long LONG_POLL_MS_MAX = 30_000;
 
     private static final Pattern ITEM_PATH = Pattern.compile(
-            "/v1/(?:tables/([^/]+)/(?:items|indexes|batch|backup|changes)\\b|restore\\b"
+            "/v1/(?:tables/([^/]+)/(?:items|indexes|batch|backup|changes|live)\\b|restore\\b"
             + "|transactions\\b)");
     // An item whose key has the segment "." or "..": what precedes the key, the key, and a query.
     private static final Pattern DOT_KEY = Pattern.compile("(/v1/tables/[^/?]+/items/)"

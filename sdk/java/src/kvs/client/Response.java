@@ -46,7 +46,9 @@ final class Response {
         while (body[at] != '\n') {
             at++;
         }
-        Object line = Json.read(new String(body, 0, at++, UTF_8));
+        String text = new String(body, 0, at++, UTF_8);
+        // Sums keep their digits.
+        Object line = text.startsWith("{\"count\"") ? JsonReader.readExact(text) : Json.read(text);
         for (Map<String, Object> row : Json.list(rowsOf.apply(line))) {
             Long size = (Long) row.get("size");
             if (size == null) {

@@ -19,7 +19,7 @@ import kvs.client.Values.Query;
 
 /**
  * The items of one table. Keys are strings of 1 to 1,024 bytes. Values are strings, bytes, or a
- * Map, Iterable, Number, Boolean or null, which are stored as JSON. Tables are thread-safe.
+ * record, Map, Iterable, Number, Boolean or null, which are stored as JSON. Tables are thread-safe.
  *
  * <p>All methods throw {@link KvsException}. If the thread is interrupted, they end at once with
  * the code "interrupted", and the thread remains interrupted.
@@ -69,7 +69,8 @@ public final class Table {
     }
 
     /**
-     * Gives all calls one partition key. Lists and queries return only the items with that key.
+     * Gives all calls one partition key. Lists, queries and watches return only the items with that
+     * key.
      *
      * @param key the partition key, such as the id of a tenant
      * @return another view of this table
@@ -135,7 +136,7 @@ public final class Table {
      * @param key of the item
      * @param value to store
      * @param more ttl, ifAbsent, ifVersion, partitionKey, indexes, contentType, where,
-     *         idempotencyKey
+     *         upsert, idempotencyKey
      * @return the item's new version
      */
     public String put(String key, Object value, Option... more) {
@@ -146,10 +147,10 @@ public final class Table {
      * Changes a part of a JSON value, completely or not at all.
      *
      * @param key of the item
-     * @param patch a Map is merged into the value, and null removes a member (RFC 7396). A List is
-     *         a JSON Patch (RFC 6902); see also {@link Patch#increment}
+     * @param patch a Map is merged into the value, and null removes a member (RFC 7396). It
+     *         can have the operators of {@link Patch}. A List is a JSON Patch (RFC 6902)
      * @param more where, select, ifVersion, ttl (by default the item keeps its deadline),
-     *         partitionKey, idempotencyKey
+     *         upsert, partitionKey, idempotencyKey
      * @return the item with its new version, if it exists. Only with select does it have a value
      * @throws KvsException CONFLICT with the code "patch_failed" if the patch does not fit the
      *         value
@@ -163,7 +164,8 @@ public final class Table {
      * Changes an item that others may change at the same time.
      *
      * <p>The item keeps its content type, index entries and deadline, unless they are given here. A
-     * table with a ttl extends the deadline, as with every write.
+     * table with a ttl extends the deadline, as with every write. If the new value is a record, it
+     * also keeps the members that the record does not declare.
      *
      * @param <T> the type of the value
      * @param key of the item
@@ -271,22 +273,22 @@ public final class Table {
      * Finds items by a secondary index, in the order of its values.
      *
      * @param index its name
-     * @param more eq, start, end, prefix, descending, where, select, partitionKey,
+     * @param more eq, anyOf, start, end, prefix, descending, where, select, partitionKey,
      *         withoutValues, pageSize
      * @return the items
      */
     public Items query(String index, Option... more) {
-        Options options = Options.parse("query", more, Name.EQ, Name.START, Name.END, Name.PREFIX,
-                Name.ORDER, Name.WHERE, Name.SELECT, Name.PARTITION_KEY, Name.EXACT, Name.VALUES,
-                Name.LIMIT);
+        Options options = Options.parse("query", more, Name.EQ, Name.ANY_OF, Name.START, Name.END,
+                Name.PREFIX, Name.ORDER, Name.WHERE, Name.SELECT, Name.PARTITION_KEY, Name.EXACT,
+                Name.VALUES, Name.LIMIT);
         return new Range(this, Objects.requireNonNullElse(index, ""), options).items();
     }
 
     /**
      * Reads one page of a {@link #list}. Only the last page has fewer items than the limit.
      *
-     * @param more limit, cursor, prefix, start, end, descending, where, select, partitionKey,
-     *         withoutValues
+     * @param more limit, cursor, before, prefix, start, end, descending, where, select,
+     *         partitionKey, withoutValues
      * @return the items, and the cursor of the next page
      */
     public Page page(Option... more) {
@@ -297,7 +299,7 @@ public final class Table {
      * Reads one page of a {@link #query}. Only the last page has fewer items than the limit.
      *
      * @param index its name
-     * @param more eq, and those of {@link #page(Option...)}
+     * @param more eq, anyOf, and those of {@link #page(Option...)}
      * @return the items, and the cursor of the next page
      */
     public Page page(String index, Option... more) {
@@ -305,25 +307,93 @@ public final class Table {
     }
 
     /**
-     * Counts the items of a {@link #list}. The servers visit each of them, so the time grows with
-     * the range. This is not a snapshot.
+     * Counts the items of a {@link #list}. With a filter, the time grows with the range.
+     * This is not a snapshot.
      *
      * @param more prefix, start, end, where, partitionKey
      * @return their number
      */
     public long count(Option... more) {
-        return new Range(this, null, countOptions(more)).count();
+        return new Range(this, null, rangeOptions("count", more)).count();
     }
 
     /**
      * Counts the items of a {@link #query}.
      *
      * @param index its name
-     * @param more eq, and those of {@link #count(Option...)}
+     * @param more eq, anyOf, and those of {@link #count(Option...)}
      * @return their number
      */
     public long count(String index, Option... more) {
-        return new Range(this, Objects.requireNonNullElse(index, ""), countOptions(more)).count();
+        return new Range(this, Objects.requireNonNullElse(index, ""), rangeOptions("count", more))
+                .count();
+    }
+
+    /**
+     * Describes one member of the items of a {@link #list}.
+     * This is not a snapshot.
+     *
+     * @param more statsOf, prefix, start, end, where, partitionKey
+     * @return their count, and its sum, min, max and average
+     */
+    public Stats stats(Option... more) {
+        return stats(new Range(this, null, rangeOptions("stats", more, Name.OF)));
+    }
+
+    /**
+     * Describes one member of the items of a {@link #query}.
+     *
+     * @param index its name
+     * @param more eq, anyOf, and those of {@link #stats(Option...)}
+     * @return their count, and its sum, min, max and average
+     */
+    public Stats stats(String index, Option... more) {
+        return stats(new Range(
+                this, Objects.requireNonNullElse(index, ""), rangeOptions("stats", more, Name.OF)));
+    }
+
+    /**
+     * Divides the items of a {@link #list} into groups, and describes each.
+     * This is not a snapshot.
+     *
+     * @param more groupBy, statsOf, prefix, start, end, where, partitionKey
+     * @return the Stats by the value of the path; with several paths, by a List of values
+     */
+    public Map<Object, Stats> groups(Option... more) {
+        return new Range(this, null, groupOptions(more)).groups();
+    }
+
+    /**
+     * Divides the items of a {@link #query} into groups, and describes each.
+     *
+     * @param index its name
+     * @param more eq, anyOf, and those of {@link #groups(Option...)}
+     * @return the Stats by the value of the path; with several paths, by a List of values
+     */
+    public Map<Object, Stats> groups(String index, Option... more) {
+        return new Range(this, Objects.requireNonNullElse(index, ""), groupOptions(more)).groups();
+    }
+
+    /**
+     * Follows the result of a {@link #list}.
+     * The client keeps the whole result in memory.
+     *
+     * @param more prefix, start, end, descending, where, select, partitionKey, withoutValues
+     * @return the first result, and another whenever that changes
+     */
+    public Live live(Option... more) {
+        return new Range(this, null, liveOptions(more)).live();
+    }
+
+    /**
+     * Follows the result of a {@link #query}.
+     *
+     * @param index its name
+     * @param more eq, anyOf, and those of {@link #live(Option...)}
+     * @return the first result, and another whenever that changes
+     */
+    public Live live(String index, Option... more) {
+        return new Range(this, Objects.requireNonNullElse(index, ""), liveOptions(more)).live();
     }
 
     /**
@@ -362,11 +432,7 @@ public final class Table {
      */
     public Watch watch(String prefix, Option... more) {
         Options options = Options.parse("watch", more, Name.AFTER, Name.VALUES);
-        if (partitionKey != null) {
-            throw KvsException.invalid(
-                    "a watch follows all partition keys: call it on the table itself");
-        }
-        Query query = new Query();
+        Query query = new Query().add("partition_key", partitionKey);
         query.add("values", options.withValues);
         query.add("prefix", prefix.isEmpty() ? null : prefix);
         String after = Objects.requireNonNullElse(options.after, "");
@@ -425,14 +491,32 @@ public final class Table {
     }
 
     private static Options pageOptions(Option[] given) {
-        return Options.parse("page", given, Name.PAGE_LIMIT, Name.CURSOR, Name.EQ, Name.PREFIX,
-                Name.START, Name.END, Name.ORDER, Name.WHERE, Name.SELECT, Name.PARTITION_KEY,
-                Name.VALUES);
+        return Options.parse("page", given, Name.PAGE_LIMIT, Name.CURSOR, Name.BEFORE, Name.EQ,
+                Name.ANY_OF, Name.PREFIX, Name.START, Name.END, Name.ORDER, Name.WHERE, Name.SELECT,
+                Name.PARTITION_KEY, Name.VALUES);
     }
 
-    private static Options countOptions(Option[] given) {
-        return Options.parse("count", given, Name.EQ, Name.PREFIX, Name.START, Name.END, Name.WHERE,
+    private static Options rangeOptions(String method, Option[] given, Name... more) {
+        var range = Stream.of(Name.EQ, Name.ANY_OF, Name.PREFIX, Name.START, Name.END, Name.WHERE,
                 Name.PARTITION_KEY);
+        return Options.parse(
+                method, given, Stream.concat(range, Stream.of(more)).toArray(Name[] ::new));
+    }
+
+    private static Options groupOptions(Option[] given) {
+        Options options = rangeOptions("groups", given, Name.GROUP_BY, Name.OF);
+        if (options.groupBy == null) {
+            throw KvsException.invalid("groups needs the option groupBy; or use stats");
+        }
+        return options;
+    }
+
+    private static Options liveOptions(Option[] given) {
+        return rangeOptions("live", given, Name.ORDER, Name.SELECT, Name.VALUES);
+    }
+
+    private static Stats stats(Range range) {
+        return range.groups().getOrDefault(List.of(), Stats.NONE);
     }
 
     private Optional<Item> get(Operation get) {
@@ -460,7 +544,8 @@ public final class Table {
             }
             return operation.result;
         }
-        Request request = itemRequest(operation, new Query().add("ttl", options.ttl));
+        Request request = itemRequest(operation,
+                new Query().add("ttl", options.ttl).add("upsert", options.upsert ? true : null));
         request.useKey(options.idempotencyKey);
         request.addHeader("If-None-Match", options.ifAbsent ? "*" : null);
         request.addHeader(
@@ -522,7 +607,8 @@ public final class Table {
             return Optional.empty();
         }
         Instant expiresAt = Item.time(reply.headers.get("kvs-expires-at"));
-        byte[] data = reply.status == 204 ? null : reply.body;
+        // A patch has a body only with select.
+        byte[] data = operation.kind == Kind.GET || reply.body.length > 0 ? reply.body : null;
         return Optional.of(new Item(operation.key, operation.partitionKey(), data,
                 reply.contentType(), reply.version(), expiresAt, Map.of()));
     }

@@ -22,6 +22,9 @@ final class Update {
         if (options.asPut) {
             return Operation.put(key, value, options);
         }
+        if (value instanceof Record) {
+            value = Records.write(value, old.plain());
+        }
         Operation put = new Operation(Kind.PUT, key, options);
         put.value = options.contentType == null ? encodeLike(old, value)
                                                 : Values.encode(value, options.contentType);

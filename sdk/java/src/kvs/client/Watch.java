@@ -1,19 +1,34 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
+import java.util.ArrayDeque;
 import java.util.Iterator;
+import java.util.Queue;
 
 /**
  * The changes of a table. Changes of the same key arrive in order, each at least once. Waits for
  * the next change and survives failures of servers. After an exception, iterating again continues
  * at the same change. Not thread-safe: to end it, interrupt its thread or close the client.
  */
-public final class Watch extends Pages<Change> implements Iterable<Change> {
+public final class Watch implements Iterable<Change>, Iterator<Change> {
+    private final Feed feed;
+    private final Queue<Change> page = new ArrayDeque<>();
+    private String pageCursor; // with which this page was requested
+    private String nextCursor;
+
     Watch(Table table, String path, String after) {
-        super(table, new Source<>(path, "after", null, listOf("changes", Change::of)), after);
+        feed = new Feed(table, path);
+        nextCursor = after;
         if (after.isEmpty()) {
-            fetch(0, table.deadline());
+            fetch(0);
         }
+    }
+
+    private void fetch(long waitMs) {
+        Feed.Part part = feed.fetch(nextCursor, waitMs);
+        page.addAll(part.changes());
+        pageCursor = nextCursor;
+        nextCursor = part.next();
     }
 
     /**
@@ -39,13 +54,14 @@ public final class Watch extends Pages<Change> implements Iterable<Change> {
     @Override
     public boolean hasNext() {
         while (page.isEmpty()) {
-            fetch(Request.LONG_POLL_MS_MAX, table.deadline() + Request.LONG_POLL_MS_MAX);
+            fetch(Request.LONG_POLL_MS_MAX);
         }
         return true;
     }
 
     @Override
     public Change next() {
-        return super.next();
+        hasNext();
+        return page.remove();
     }
 }
