@@ -380,6 +380,19 @@ static int has_transaction(const struct kvs_buf *pages)
     return pages->len > 0 && memmem(pages->ptr, pages->len, MEMBER, strlen(MEMBER)) != NULL;
 }
 
+/* Other jobs fill a->changes during the calls of the store, so this one takes its pages along. */
+static int admit_transactions(struct archiver *a, struct kvs_error *err)
+{
+    struct kvs_buf pages = a->changes;
+    int rc;
+
+    kvs_buf_init(&a->changes, a->host, &backup_memory);
+    rc = archive_admit_transactions(a->store, err);
+    kvs_buf_fini(&a->changes);
+    a->changes = pages;
+    return rc;
+}
+
 static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, struct kvs_error *err)
 {
     char path[STORE_NAME_SIZE];
@@ -389,15 +402,16 @@ static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, st
         a->busy_until_ns = ns_after(a, 2 * a->conf->changes_every_ms);
     }
     if (!a->store->has_transactions && has_transaction(&a->changes)) {
-        rc = archive_admit_transactions(a->store, err);
+        rc = admit_transactions(a, err);
         if (rc != 0) {
             return rc;
         }
     }
     rc = verify_put(a, series_changes(&t->series, t->file_count, path),
-                    json_pack("{s:I, s:I, s:I, s:O, s:O}", "until", (json_int_t)until_ms, "history",
-                              (json_int_t)t->history, "bytes_before", (json_int_t)t->changes_bytes,
-                              "table", t->definition, "cursors", t->cursors),
+                    json_pack("{s:I, s:I, s:I, s:I, s:O, s:O}", "until", (json_int_t)until_ms, "at",
+                              (json_int_t)kvs_now_ms(a->host), "history", (json_int_t)t->history,
+                              "bytes_before", (json_int_t)t->changes_bytes, "table", t->definition,
+                              "cursors", t->cursors),
                     kvs_buf_slice(&a->changes), err);
     if (rc == 0) {
         t->changes_bytes += a->store->read_bytes;
