@@ -2,8 +2,8 @@
  *
  * Many operations in one call; see kvs/client.h.
  *
- * The operations are first written as lines of text. If there is a map, the lines for each server or
- * partition form a part, and the parts are sent in parallel. A part that is too long for one
+ * The operations are first written as lines of text. If there is a map, the lines for each server
+ * or partition form a part, and the parts are sent in parallel. A part that is too long for one
  * request is sent in several, one after the other, because its operations must take effect in
  * order. If one of these requests fails as a whole, the following ones are not sent. Gets that did
  * not fit into a response are the *rest* of its request, and are sent again before the next one.
@@ -513,8 +513,8 @@ static uint32_t part_of(const struct batch *b, uint32_t root)
     return (uint32_t)(strchr(b->groups, b->groups[root % strlen(b->groups)]) - b->groups);
 }
 
-/* Divides the lines into parts, one for each partition or group. A whole batch is a single part, which may
- * go to any server; that server distributes the operations. */
+/* Divides the lines into parts, one for each partition or group. A whole batch is a single part,
+ * which may go to any server; that server distributes the operations. */
 static void split(struct call *call)
 {
     struct batch *b = call->data;

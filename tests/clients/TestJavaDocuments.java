@@ -15,31 +15,24 @@ import java.util.function.IntFunction;
 import kvs.client.*;
 
 /** Tests operators, complete and live queries, and records. KVS_URL is the address of a server. */
-public final class TestJavaDocuments
-{
+public final class TestJavaDocuments {
     private static final Client CLIENT = Client.connect(System.getenv("KVS_URL"));
     private static int tableCount;
 
     enum State { OPEN, PAID }
 
-    record Line(String sku, double weight)
-    {
-    }
+    record Line(String sku, double weight) {}
 
     record Order(State state, BigDecimal price, Instant at, Optional<String> note, List<Line> lines,
-                 int votes)
-    {
-    }
+            int votes) {}
 
-    private static void same(Object expected, Object found)
-    {
+    private static void same(Object expected, Object found) {
         if (!Objects.equals(expected, found)) {
             throw new AssertionError(found + " is not " + expected);
         }
     }
 
-    private static void refused(String words, Runnable call)
-    {
+    private static void refused(String words, Runnable call) {
         try {
             call.run();
         } catch (KvsException e) {
@@ -49,8 +42,7 @@ public final class TestJavaDocuments
         throw new AssertionError("no error with " + words);
     }
 
-    private static Table newTable(int partitions, int count, IntFunction<Object> valueOf)
-    {
+    private static Table newTable(int partitions, int count, IntFunction<Object> valueOf) {
         String name = "documents-" + tableCount++;
         CLIENT.createTable(name, Map.of("partitions", partitions));
         Table table = CLIENT.table(name);
@@ -62,26 +54,24 @@ public final class TestJavaDocuments
         return table;
     }
 
-    private static List<Object> numbers(List<Item> items)
-    {
+    private static List<Object> numbers(List<Item> items) {
         return items.stream().map(item -> item.map().get("n")).toList();
     }
 
-    private static void operators()
-    {
+    private static void operators() {
         Table table = newTable(4, 0, null);
         var patch = Map.of("title", "a", "a/b", Map.of("~", increment(0.1)), "tags",
-                           union("x", "y"), "log", append(1), "since", ifMissing(NOW), "low",
-                           minimum(3), "high", maximum("b"), "one", exactly(Map.of()));
+                union("x", "y"), "log", append(1), "since", ifMissing(NOW), "low", minimum(3),
+                "high", maximum("b"), "one", exactly(Map.of()));
         same(Optional.empty(), table.patch("p", patch));
         same(null, table.patch("p", patch, upsert()).orElseThrow().value());
         table.batch().patch("p", patch).patch("q", patch, upsert()).run();
         CLIENT.operations().patch(table, "p", Map.of("tags", without("x"))).commit();
         Map<String, Object> value = table.get("p").orElseThrow().map();
-        Instant.parse((String)value.remove("since"));
+        Instant.parse((String) value.remove("since"));
         same(Map.of("title", "a", "a/b", Map.of("~", 0.2), "tags", List.of("y"), "log",
-                    List.of(1L, 1L), "low", 3L, "high", "b", "one", Map.of()),
-             value);
+                     List.of(1L, 1L), "low", 3L, "high", "b", "one", Map.of()),
+                value);
         table.put("r", 1, upsert(), where("!@.n"));
         same(3L, table.count());
         refused("as data", () -> table.put("p", Map.of("a", NOW)));
@@ -92,10 +82,9 @@ public final class TestJavaDocuments
         same(0L, table.count(where("match(@.title, {})", escape(".*"))));
     }
 
-    private static void pagesAndStatistics()
-    {
-        Table table = newTable(
-            4, 3300, n -> Map.of("state", "s" + n % 1100, "n", n, "price", new BigDecimal("0.10")));
+    private static void pagesAndStatistics() {
+        Table table = newTable(4, 3300,
+                n -> Map.of("state", "s" + n % 1100, "n", n, "price", new BigDecimal("0.10")));
         table.addIndex("inbox", "$.state,$.n:string,number");
         Page first = table.page("inbox", anyOf("s1", "s2"), limit(4));
         Page second = table.page("inbox", anyOf("s1", "s2"), limit(4), cursor(first.next()));
@@ -103,19 +92,18 @@ public final class TestJavaDocuments
         same(List.of(1L, 2L, 1101L, 1102L), numbers(back.items()));
         same(null, first.previous());
         same(List.of(2201L, 2202L),
-             numbers(table.page("inbox", anyOf("s1", "s2"), cursor(back.next())).items()));
+                numbers(table.page("inbox", anyOf("s1", "s2"), cursor(back.next())).items()));
         refused("anyOf", () -> table.page("inbox", anyOf()));
         Map<Object, Stats> groups = table.groups(groupBy("$.state"), statsOf("$.price"));
         same(1100, groups.size()); // a page ends at 1,000
         same(new BigDecimal("0.30"), groups.get("s7").sum());
         Stats stats = table.stats("inbox", eq("s7"), statsOf("$.n"));
         same("3 7 2207 1107",
-             stats.count() + " " + stats.min() + " " + stats.max() + " " + stats.average());
+                stats.count() + " " + stats.min() + " " + stats.max() + " " + stats.average());
         same(null, table.stats(prefix("x"), statsOf("$.n")).average());
     }
 
-    private static void liveQueries()
-    {
+    private static void liveQueries() {
         Table table = newTable(4, 200, n -> Map.of("n", n, "text", "x".repeat(5000)));
         same(200, table.live().next().items().size());
         Table mine = table.within("ann");
@@ -135,8 +123,7 @@ public final class TestJavaDocuments
         same("unmatched", watch.next().key());
     }
 
-    private static void aWatchFollowsMorePartitionsThanARequest()
-    {
+    private static void aWatchFollowsMorePartitionsThanARequest() {
         Table table = newTable(260, 300, n -> n);
         Watch later = table.watch("");
         Watch copy = table.watch("", after("start"));
@@ -151,33 +138,32 @@ public final class TestJavaDocuments
         CLIENT.deleteTable("documents-" + (tableCount - 1));
     }
 
-    private static void records()
-    {
+    private static void records() {
         Table table = newTable(1, 0, null);
         Instant noon = Instant.parse("2027-01-05T12:00:00.120Z");
         Order order = new Order(State.OPEN, new BigDecimal("1.10"), noon, Optional.empty(),
-                                List.of(new Line("a", 0.5)), 0);
+                List.of(new Line("a", 0.5)), 0);
         table.put("o", order);
         same(order, table.get("o").orElseThrow().as(Order.class));
         same(1L, table.count(where("@.at == {}", Values.sortable(noon))));
         String digits = "0.12345678901234567890123";
-        table.patch("o", Json.read("{\"extra\":1,\"lines\":[{\"sku\":\"a\",\"weight\":" + digits +
-                                   ",\"x\":1},{\"sku\":\"b\",\"weight\":1,\"x\":2}]}"));
+        table.patch("o",
+                Json.read("{\"extra\":1,\"lines\":[{\"sku\":\"a\",\"weight\":" + digits
+                        + ",\"x\":1},{\"sku\":\"b\",\"weight\":1,\"x\":2}]}"));
         table.update("o", item -> {
             Order old = item.orElseThrow().as(Order.class);
             var lines = List.of(old.lines().get(1), old.lines().get(0));
             return Optional.of(new Order(State.PAID, old.price(), old.at(), old.note(), lines, 1));
         });
         same(1L,
-             table.count(where(
-                 "@.extra == 1 && @.state == 'PAID' && @.lines[0].x == 2 && @.lines[1].weight == " +
-                 digits)));
+                table.count(where(
+                        "@.extra == 1 && @.state == 'PAID' && @.lines[0].x == 2 && @.lines[1].weight == "
+                        + digits)));
         table.patch("o", Map.of("votes", 1.5));
         refused("'o', Order.votes must be int", () -> table.get("o").orElseThrow().as(Order.class));
     }
 
-    public static void main(String[] args)
-    {
+    public static void main(String[] args) {
         operators();
         pagesAndStatistics();
         liveQueries();

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: MIT
  *
- * Six lines: a value, a filter, a merge patch, a JSON Patch, a selection and the path of an index.
- * Each form is tried on the value. Jansson judges what is JSON, and makes the same merge. */
+ * Eight lines: a value, a filter, a merge patch, a JSON Patch, a selection, the path of an index,
+ * and the paths of statistics and of their groups. Each form is tried on the value. Jansson judges
+ * what is JSON, and makes the same merge. */
 #include <jansson.h>
 
 #include "fuzz_world.h"
 #include "index_paths.h"
 #include "pointer.h"
 #include "json/forms.h"
+#include "json/stats.h"
 
 #define FLAGS      (JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL)
 #define VALUE_SIZE 65536u
@@ -161,10 +163,32 @@ static void index_try(struct kvs_arena *arena, struct kvs_slice value, struct kv
     }
 }
 
+/* The statistics of a value are JSON, whatever its numbers are. */
+static void stats_try(struct kvs_arena *arena, struct kvs_slice value, struct kvs_slice of,
+                      struct kvs_slice group_by)
+{
+    const char *detail;
+    struct stats *stats =
+        stats_parse(arena, of, group_by.len > 0 ? group_by : kvs_slice(NULL, 0), &detail);
+    struct forms_result all;
+    struct kvs_buf b;
+
+    if (stats == NULL ||
+        apply(arena, (struct forms){.select = kvs_slice_str("$")}, value, &all) != FORMS_DONE) {
+        return;
+    }
+    if (stats_add(stats, all.selected, &detail) && stats_add(stats, all.selected, &detail)) {
+        kvs_buf_init(&b, arena->host, &(struct kvs_mem_tag){"fuzz"});
+        stats_put(stats, &b);
+        json_check(kvs_buf_slice(&b));
+        kvs_buf_fini(&b);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct kvs_slice rest = size == 0 ? kvs_slice_str("") : kvs_slice(data, size);
-    struct kvs_slice value = line_take(&rest);
+    struct kvs_slice value = line_take(&rest), of;
     struct forms operations = {.patch_format = PATCH_OPERATIONS};
     struct forms_result result;
     struct fuzz_world world;
@@ -178,6 +202,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void)apply(&arena, operations, value, &result);
     selection_try(&arena, value, line_take(&rest));
     index_try(&arena, value, line_take(&rest));
+    of = line_take(&rest);
+    stats_try(&arena, value, of, line_take(&rest));
     kvs_arena_fini(&arena);
     fuzz_world_close(&world);
     return 0;

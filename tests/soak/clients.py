@@ -22,6 +22,7 @@ REGISTER_OPERATIONS = 150  # of one client; then it goes on to new keys
 CUSTOMERS = 8
 ACCOUNTS = [(t, f"account-{n}") for t in ("orders", "registers") for n in range(4)]
 TRANSACTIONS_LEVEL = 11
+LIVE_PAGES_MAX = 120  # most of them wait for a second
 JSON_PATCH = "application/json-patch+json"
 ENQUEUE = (
     "if redis.call('sadd', KEYS[1], ARGV[1]) == 1 then "
@@ -185,6 +186,44 @@ def storekeeper(w: World, rng: Random) -> Iterator[None]:
         else:
             check(answer.json() == {"n": left}, f"{key} is {answer.body!r}, not {left}")
         orders[key] = f'{{"n":{left}}}'
+        time.sleep(PAUSE_S)
+        yield
+
+
+@client
+def clerk(w: World, rng: Random) -> Iterator[None]:
+    """Counts with upserts, and compares a live query of the odd counts with a list."""
+    orders = w.tables["orders"].items
+    assert orders is not None
+    has_upserts = w.get("cluster")["feature_level"] >= TRANSACTIONS_LEVEL
+    while not has_upserts:
+        yield
+    query, after, rows = "prefix=tally-&where=@.is_odd==true", "start", dict[str, str]()
+    while True:
+        key = f"tally-{rng.randrange(5)}"
+        count = json.loads(orders.get(key, '{"n":0}'))["n"] + 1
+        steps = [
+            {"op": "increment", "path": "/n", "value": 1},
+            {"op": "set", "path": "/is_odd", "value": count % 2 == 1},
+        ]
+        w.batch("orders", [{"op": "patch", "key": key, "patch": steps, "upsert": True}])
+        orders[key] = json.dumps(
+            {"n": count, "is_odd": count % 2 == 1}, separators=(",", ":")
+        )
+        listed = w.http(f"GET /v1/tables/orders/items?{query}").json()["items"]
+        wanted = sorted(item["key"] + item["value"] for item in listed)
+        for _ in range(LIVE_PAGES_MAX):
+            page = w.http(
+                f"GET /v1/tables/orders/live?{query}&wait=1s&after={after}"
+            ).json()
+            after, rows = page["next"], {} if page.get("reset") else rows
+            for change in page["changes"]:
+                rows.pop(change["id"], None)
+                if item := change.get("item"):
+                    rows[change["id"]] = item["key"] + item["value"]
+            if page.get("ready") and sorted(rows.values()) == wanted:
+                break
+        check(sorted(rows.values()) == wanted, f"a live query has {rows}, not {wanted}")
         time.sleep(PAUSE_S)
         yield
 

@@ -143,6 +143,7 @@ struct world {
     /* Only with conf.changes, so that the other seeds behave as before: */
     struct waits *waits;
     struct followers *followers;
+    struct lives *lives;
     struct crowd *crowd;     /* only with conf.memory */
     struct banks *banks;     /* only with conf.procedures */
     struct lasting *lasting; /* only with conf.lasting */
@@ -472,6 +473,17 @@ void followers_note(struct world *w, const char *table, const char *key, const c
 void followers_end(struct world *w);
 /* Without writes: the copy of each follower must equal the table. */
 void followers_judge(struct world *w);
+
+/* ---- live.c ---------------------------------------------------------------------------------- */
+
+void lives_begin(struct world *w);
+/* Ends the upserts, and fails unless each live result then becomes equal to a list. */
+void lives_judge(struct world *w);
+
+/* Parameters that last as long as the world. */
+#define PARAMS(...)                                                                                \
+    memcpy(world_alloc(sizeof((const char *[]){__VA_ARGS__, NULL})),                               \
+           (const char *[]){__VA_ARGS__, NULL}, sizeof((const char *[]){__VA_ARGS__, NULL}))
 
 /* ---- bank.c ---------------------------------------------------------------------------------- */
 

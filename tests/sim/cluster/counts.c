@@ -183,10 +183,6 @@ static const char *numbered(const char *before, uint32_t n, const char *after)
     return text;
 }
 
-#define PARAMS(...)                                                                                \
-    memcpy(world_alloc(sizeof((const char *[]){__VA_ARGS__, NULL})),                               \
-           (const char *[]){__VA_ARGS__, NULL}, sizeof((const char *[]){__VA_ARGS__, NULL}))
-
 static void documents_put(struct world *w)
 {
     for (uint32_t i = 0; i < COUNTERS; i++) {

@@ -150,11 +150,10 @@ struct feed {
     uint32_t is_first;      /* it begins here, so it can have missed no changes yet */
     uint32_t is_at_leaders; /* its shares were made while feed_is_beginning */
     uint32_t is_reset;      /* the next page of a live query is a first one */
-    uint32_t
-        is_placing; /* C5: this visit only finds the position of the partition `copying`, and whether it is empty */
-    uint32_t has_copied;  /* the copy has been completed since the last page */
-    uint32_t is_stopping; /* the server stops, so the request cannot wait */
-    struct kvs_wait wait; /* in FEED_REST, and while a stream waits for memory */
+    uint32_t is_placing;    /* C5: this visit only finds the position of `copying` */
+    uint32_t has_copied;    /* the copy has been completed since the last page */
+    uint32_t is_stopping;   /* the server stops, so the request cannot wait */
+    struct kvs_wait wait;   /* in FEED_REST, and while a stream waits for memory */
     /* Only for streams. */
     uint32_t form;      /* enum feed_form */
     uint32_t has_begun; /* the first page was sent, together with the status */
