@@ -39,6 +39,7 @@ returns() { # EXIT_STATUS FAULTS ARGUMENTS OF kvs_write
 }
 
 run_page concepts
+run_page reference/tables
 value_is quotes 42 '{"status": "paid", "total": 10}'
 
 ! kvsctl lock thumbnails nightly -- true 2>"$work/out" || fail "a cache holds a lock"
@@ -48,6 +49,7 @@ run_page queries
 printed '{"count":2,"examined":2}' '{"votes":1}' '{"votes":0}' '"json":{"title":"Laptop"}' '"json":{"status":"open"}'
 
 python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$url" modelling
+python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$url" ../../README
 
 python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$url" transactions
 run_page transactions

@@ -28,7 +28,11 @@ totals meanwhile: 200
 ann has 30 and bob has 170
 too poor: ann
 """
-PAGES = {"modelling": ("helpdesk", HELPDESK), "transactions": ("wallets", WALLETS)}
+PAGES = {
+    "modelling": ("helpdesk", HELPDESK),
+    "transactions": ("wallets", WALLETS),
+    "../../README": ("orders", "['order/1']\n1 open\n0 open\n"),
+}
 
 sdk, url, page = Path(sys.argv[1], "sdk"), sys.argv[2], sys.argv[3]
 name, printed = PAGES[page]
