@@ -310,8 +310,8 @@ static int ends_with(struct kvs_slice text, const char *end)
 
 int kvs_path_has_items(struct kvs_slice path)
 {
-    static const char *const THEIRS[] = {"items",   "batch",      "indexes", "backup",
-                                         "changes", "procedures", "keys"};
+    static const char *const THEIRS[] = {"items",   "batch", "indexes",    "backup",
+                                         "changes", "live",  "procedures", "keys"};
     static const char TABLES[] = "/v1/tables/", PARTITIONS[] = "/partitions/";
     size_t at = sizeof TABLES - 1;
 

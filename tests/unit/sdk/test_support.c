@@ -415,7 +415,8 @@ static void test_schema__short_form__is_converted(void **state)
 
 static void test_path__of_items__is_known(void **state)
 {
-    static const char *const THEIRS[] = {"/v1/restore",
+    static const char *const THEIRS[] = {"/v1/tables/t/live",
+                                         "/v1/restore",
                                          "/v1/tables/t/items",
                                          "/v1/tables/t/items/a/b",
                                          "/v1/tables/t/batch",
