@@ -8,7 +8,7 @@ const PATIENCE_MS = 600_000;
 const SHARED = { testTimeout: PATIENCE_MS, hookTimeout: PATIENCE_MS };
 const FAILOVER = {
   name: 'failover',
-  include: ['tests/pages/{items,names,redis}.test.ts'],
+  include: ['tests/pages/{collections,items,live,names,queries,redis}.test.ts'],
   env: { KILL_LEADERS: '1' },
 };
 

@@ -5,6 +5,7 @@
 import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { callJson, Problem } from './http.ts';
+import { pause } from './patience.ts';
 
 const REST_MS = 1000; // minimum time between two refreshes
 const RETRY_MS = 10_000;
@@ -61,7 +62,7 @@ export function useChanges(table: string, onChange: () => void): void {
 
     void follow(table, {
       ask: (path) => callJson<Changes>('GET', path),
-      pause: (ms) => new Promise((done) => setTimeout(done, ms)),
+      pause,
       hidden: () => document.hidden,
       ended: () => ended,
       onChange: () => {

@@ -54,6 +54,7 @@ export const lostSession = signal<Problem | undefined>(undefined);
 export const warnings = signal<string[]>([]);
 
 export interface Options {
+  signal?: AbortSignal; // ends the request early
   json?: unknown;
   body?: BodyInit;
   headers?: Record<string, string>;
@@ -81,6 +82,7 @@ async function problemOf(answer: Response): Promise<Problem> {
 
 export async function call(method: string, path: string, options: Options = {}): Promise<Response> {
   const headers: Record<string, string> = { ...options.headers };
+  const timeout = AbortSignal.timeout(options.long ? LONG_MS : TIMEOUT_MS);
   let answer: Response;
 
   if (method !== 'GET') {
@@ -94,7 +96,7 @@ export async function call(method: string, path: string, options: Options = {}):
       method,
       headers,
       body: options.json === undefined ? options.body : JSON.stringify(options.json),
-      signal: AbortSignal.timeout(options.long ? LONG_MS : TIMEOUT_MS),
+      signal: options.signal ? AbortSignal.any([timeout, options.signal]) : timeout,
     });
     const content = await head.blob(); // read here, because the connection may still fail
 

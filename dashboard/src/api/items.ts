@@ -19,6 +19,7 @@ export interface Page {
   items: Item[];
   next?: string;
   count?: number; // in place of the items, if it was requested
+  sum?: string; // of a member, with all its digits, if it was requested
   examined?: number; // entries, with a filter or a count
 }
 
@@ -70,7 +71,9 @@ export function itemPath(
 /* The API lists an item once for each of its values in an index. Here it is returned only once;
  * `seen` has the names of items on previous pages. */
 export async function readPage(path: string, seen = new Set<string>()): Promise<Page> {
-  const page = parseExact(await (await call('GET', path)).text()) as Page;
+  const text = await (await call('GET', path)).text();
+  const page = parseExact(text) as Page;
+  const sum = page.count === undefined ? undefined : /"sum":([^,}]+)/.exec(text)?.[1];
   const isNew = (item: Item) => {
     const { key, partitionKey } = itemName(item);
     const name = `${key} ${partitionKey}`;
@@ -78,7 +81,7 @@ export async function readPage(path: string, seen = new Set<string>()): Promise<
     return !seen.has(name) && seen.add(name);
   };
 
-  return { ...page, items: (page.items ?? []).filter(isNew) };
+  return { ...page, sum, items: (page.items ?? []).filter(isNew) };
 }
 
 /* A page may be empty although others follow. Continues until there is something to show. */

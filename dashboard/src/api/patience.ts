@@ -12,6 +12,8 @@ const PASSING =
 
 const mayPass = ({ status, code }: ProblemBody) => Boolean(status) && PASSING.test(code ?? '');
 
+export const pause = (ms: number) => new Promise<void>((done) => setTimeout(done, ms));
+
 /* Repeats an attempt that is safe to repeat, as long as its failure may pass soon. */
 export async function patiently<T>(
   attempt: () => Promise<T>,
@@ -33,7 +35,7 @@ export async function patiently<T>(
       }
       doubt ??= e.outcome === 'unknown' ? e : undefined;
     }
-    await new Promise((done) => setTimeout(done, PAUSE_MS));
+    await pause(PAUSE_MS);
   }
 }
 

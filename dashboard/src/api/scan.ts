@@ -2,13 +2,21 @@
  *
  * Searches with a filter, and counts. The server examines a limited number of entries for each
  * response, so both follow its cursors and report their progress. They may read a whole table, so
- * they are not polled. */
+ * a count is not repeated, and a search is kept current as cheaply as its result allows. */
 import { signal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { changedAt } from './changes.ts';
 import { Problem } from './http.ts';
-import { PAGE_SIZE, readPage, type Page } from './items.ts';
-import { patiently } from './patience.ts';
+import { listPath, PAGE_SIZE, readPage, type Page } from './items.ts';
+import { liveItems } from './live.ts';
+import { patiently, pause } from './patience.ts';
 import { refresh } from './poll.ts';
+import { addDecimals } from '../lib/items/decimals.ts';
+import type { Question } from '../lib/items/question.ts';
+
+const REST_MS = 1000; // at least, before a search is repeated
+const REST_FACTOR = 10; // and this many times as long as it took
+const POLL_MS = 10_000; // it is repeated then even if no change was seen
 
 export interface Progress extends Page {
   count: number;
@@ -19,6 +27,7 @@ export interface Progress extends Page {
 export interface Scan {
   progress?: Progress; // missing until the first response
   running: boolean;
+  isLive?: boolean; // the result follows the table
   error?: Problem;
   stop: () => void;
 }
@@ -40,6 +49,7 @@ export async function* scan(path: string): AsyncGenerator<Progress> {
     sums = {
       items: [...sums.items, ...page.items],
       count: sums.count + (page.count ?? 0),
+      sum: page.sum === undefined ? sums.sum : addDecimals(sums.sum ?? '0', page.sum),
       examined: sums.examined + (page.examined ?? 0),
       next: page.next,
       at: sums.at,
@@ -57,34 +67,95 @@ export function scanAgain(): void {
   refresh('largest ');
 }
 
-/* If the path is null, requests nothing. Leaving the page ends the scan. */
-export function useScan(path: string | null): Scan {
-  const [state, setState] = useState<Omit<Scan, 'stop'> & { path?: string }>({ running: true });
+type State = Omit<Scan, 'stop'>;
+
+const problemOf = (e: unknown) =>
+  e instanceof Problem ? e : new Problem({ code: 'page', detail: String(e) });
+
+interface Search {
+  table: string;
+  raw: Question;
+}
+
+async function untilDue(table: string, last: Progress, tookMs: number, signal: AbortSignal) {
+  const mayBeOld = () => (changedAt.peek()[table] ?? 0) > last.at || Date.now() > last.at + POLL_MS;
+
+  await pause(tookMs * REST_FACTOR);
+  do {
+    await pause(REST_MS);
+  } while (!signal.aborted && (document.hidden || !mayBeOld()));
+}
+
+/* Yields the later states of a search that has ended. A result that fits on one page comes from a
+ * live query. A longer one would have to be kept whole for that, so its page is searched again. */
+async function* sequels({ table, raw }: Search, last: Progress, signal: AbortSignal) {
+  let tookMs = Date.now() - last.at;
+
+  while (!signal.aborted) {
+    try {
+      if (!raw['cursor'] && !last.next) {
+        for await (const items of liveItems(table, raw, signal)) {
+          last = { ...last, items, at: Date.now() };
+          yield { progress: last, isLive: true };
+        }
+      }
+    } catch {
+      yield { progress: last, isLive: false }; // the next search says why, if it fails too
+    }
+    await untilDue(table, last, tookMs, signal);
+    try {
+      let found = last;
+
+      for await (found of signal.aborted ? [] : scan(listPath(table, raw))) {
+        if (signal.aborted) {
+          return;
+        }
+      }
+      last = found;
+      tookMs = Date.now() - last.at;
+      yield { progress: last, isLive: true };
+    } catch (e) {
+      yield { progress: last, isLive: false, error: problemOf(e) };
+    }
+  }
+}
+
+async function* states(path: string, signal: AbortSignal, search?: Search): AsyncGenerator<State> {
+  let progress: Progress | undefined;
+
+  try {
+    for await (progress of scan(path)) {
+      yield { progress, running: true };
+    }
+  } catch (e) {
+    yield { progress, running: false, error: problemOf(e) };
+    return;
+  }
+  yield { progress, running: false, isLive: Boolean(search) };
+  for await (const state of search ? sequels(search, progress!, signal) : []) {
+    yield { ...state, running: false };
+  }
+}
+
+/* If the path is null, requests nothing. Leaving the page ends the scan. With `search`, which is what
+ * the path asks for, the result is kept current. */
+export function useScan(path: string | null, search?: Search): Scan {
+  const [state, setState] = useState<State & { path?: string }>({ running: true });
   const end = useRef(() => {});
 
   useEffect(() => {
-    let ended = false;
+    const ending = new AbortController();
 
     async function run(path: string): Promise<void> {
-      let last: Progress | undefined;
-      let error: Problem | undefined;
-
-      try {
-        for await (last of scan(path)) {
-          if (ended) {
-            return;
-          }
-          setState({ path, progress: last, running: true });
+      for await (const next of states(path, ending.signal, search)) {
+        if (ending.signal.aborted) {
+          return;
         }
-      } catch (e) {
-        error = e instanceof Problem ? e : new Problem({ code: 'page', detail: String(e) });
-      }
-      if (!ended) {
-        setState({ path, progress: last, running: false, error });
+        setState({ ...next, path });
       }
     }
 
-    end.current = () => (ended = true);
+    end.current = () => ending.abort();
     if (path) {
       void run(path);
     }

@@ -26,7 +26,7 @@ export const isEnough = (servers: Told[]) =>
 /* Pages ask for the state of the cluster again and again, and for the items that they show. */
 const OF_STATE =
   /^(host\.|(metadata|cluster|nodes|quorum|jobs|events|outages|configuration|tokens|tables)\.(get|list|archives|partitions)$)/;
-const OF_ITEMS = /^(items\.(get|list|query|changes)|procedures\.read)$/;
+const OF_ITEMS = /^(items\.(get|list|query|changes|live)|procedures\.read)$/;
 
 /* Whether the dashboard has made a request, to keep a page up to date or for a load test. A caller
  * is `user`, who has signed in here, or "TOKEN/USER" for a user of a separate dashboard. */

@@ -85,7 +85,7 @@ function Contents({ table, mode }: ContentsProps) {
   const filtered = listed && Boolean(raw['where']);
   const hasKeys = isDatabase(table) && !raw['by'] && !raw['select'] && !filtered;
   const answer = usePage(table, listed && !filtered, hasKeys);
-  const scan = useScan(filtered ? listPath(table.name, raw) : null);
+  const scan = useScan(filtered ? listPath(table.name, raw) : null, { table: table.name, raw });
   const chosen = { key: raw['key'] ?? '', partitionKey: raw['pkey'] ?? '' };
   /* The list already shows this error, so the detail does not. */
   const silent = !answer.data && answer.error?.code === 'node_unreachable';
@@ -93,7 +93,7 @@ function Contents({ table, mode }: ContentsProps) {
   const reload = () => refresh(`/v1/tables/${table.name}/`);
   const changed = () => {
     reload();
-    scanAgain(); // too costly to repeat for the changes of others
+    scanAgain(); // a count is too costly to repeat for the changes of others
   };
 
   function list() {

@@ -4,6 +4,7 @@
 import { execFileSync, execSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { beforeAll, expect, test } from 'vitest';
+import { KILLS_LEADERS, REPLICAS } from './failover.ts';
 import { BIN, startCluster, until } from './harness.ts';
 import { testLooks } from './look.ts';
 import { button, Stage } from './stage.ts';
@@ -14,13 +15,17 @@ const stage = new Stage(() =>
 const ITEMS = 'items?table=redis-0';
 
 async function run(...commands: string[]): Promise<boolean> {
-  const url = `${stage.servers.storage[0]!.url}/v1/tables/redis-0/procedures/redis/run`;
+  const url = `${stage.storage.url}/v1/tables/redis-0/procedures/redis/run`;
 
   return (await fetch(url, { method: 'POST', body: commands.join('\n') })).ok;
 }
 
 beforeAll(async () => {
-  await stage.ask('/v1/tables', 'POST', { name: 'redis-0', partitions: 1, replication_factor: 1 });
+  await stage.ask('/v1/tables', 'POST', {
+    name: 'redis-0',
+    partitions: 1,
+    replication_factor: REPLICAS,
+  });
   await until(true, () =>
     run(
       'SET visits 7',
@@ -77,13 +82,17 @@ test('parts are hidden until they are asked for; neither they nor heads can be e
 test('an export of some keys has the parts of their collections', async () => {
   const { page } = await stage.open('viewer', `${ITEMS}&prefix=jo`);
   const download = page.waitForEvent('download');
-  const url = stage.servers.storage[0]!.url;
+  const url = stage.storage.url;
 
   await button(page, 'Export').click();
   await page.getByText('CSV', { exact: true }).click();
   await page.locator('form .main', { hasText: 'Export' }).click();
   await page.getByText('1 item saved.').waitFor();
-  await stage.ask('/v1/tables', 'POST', { name: 'copy', partitions: 1, replication_factor: 1 });
+  await stage.ask('/v1/tables', 'POST', {
+    name: 'copy',
+    partitions: 1,
+    replication_factor: REPLICAS,
+  });
   execFileSync(`${BIN}/kvsctl`, ['import', 'copy', '--endpoint', url], {
     input: readFileSync(await (await download).path()),
   });
@@ -156,24 +165,28 @@ test('collections have pages, and a stream shows its newest entries and its grou
   expect(errors).toEqual([]);
 });
 
-test('a single server shows its resources in place of replication', async () => {
-  const { page } = await stage.open('viewer', 'overview');
+test.skipIf(KILLS_LEADERS)(
+  'a single server shows its resources in place of replication',
+  async () => {
+    const { page } = await stage.open('viewer', 'overview');
 
-  await page.getByText('One server, no replication.').waitFor();
-  await page.locator('.chart', { hasText: /Connections.*open \d/ }).waitFor();
-  expect(await page.getByText('Replication lag').count()).toBe(0);
-});
+    await page.getByText('One server, no replication.').waitFor();
+    await page.locator('.chart', { hasText: /Connections.*open \d/ }).waitFor();
+    expect(await page.getByText('Replication lag').count()).toBe(0);
+  },
+);
 
 test('slow requests name the Redis command and its key', async () => {
   const script = ['EVAL', 'for i = 1, 5e6 do end', '1', 'report'];
 
-  execFileSync('redis-cli', ['-u', stage.servers.storage[0]!.redis, ...script]);
+  execFileSync('redis-cli', ['-u', stage.storage.redis!, ...script]);
   const { page } = await stage.open('operator', 'requests');
 
   await page.getByRole('row', { name: /redis-0\/report .* redis\.eval/ }).waitFor();
 });
 
-test("slow requests leave out the dashboard's own", async () => {
+/* It reads no data, and its mock is that of one server. */
+test.skipIf(KILLS_LEADERS)("slow requests leave out the dashboard's own", async () => {
   const { page } = await stage.open('viewer', 'tables');
   const slow = [
     ['', 'host.history'],

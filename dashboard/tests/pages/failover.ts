@@ -9,8 +9,9 @@ import type { Cluster as Status } from '../../src/api/types.ts';
 import { startCluster, until, type Cluster } from './harness.ts';
 
 export const KILLS_LEADERS = Boolean(process.env['KILL_LEADERS']);
+export const REPLICAS = KILLS_LEADERS ? 3 : 1; // for the tables of tests
 
-const OF_DATA = /\/v1\/tables\/([^/]+)\/(items|indexes|batch|backup|procedures)/;
+const OF_DATA = /\/v1\/tables\/([^/]+)\/(items|indexes|live|batch|backup|procedures)/;
 const WRITES = /\/(batch|run)(\?|$)/;
 
 export class Killer {

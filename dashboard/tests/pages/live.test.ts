@@ -3,6 +3,7 @@
  * An open page of items while others write: it shows what they do, and leaves alone what the user does. */
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
+import { REPLICAS } from './failover.ts';
 import { startCluster, until } from './harness.ts';
 import { button, Stage } from './stage.ts';
 
@@ -12,7 +13,7 @@ const value = (page: Page) => page.getByLabel('Value', { exact: true });
 
 /* Somebody else. */
 async function write(method: 'PUT' | 'DELETE', key: string, body?: string): Promise<void> {
-  const url = () => `${stage.servers.storage[0]!.url}/v1/tables/notes/items/${key}`;
+  const url = () => `${stage.storage.url}/v1/tables/notes/items/${key}`;
 
   await until(true, async () => (await fetch(url(), { method, body })).ok);
 }
@@ -25,7 +26,7 @@ beforeAll(async () => {
         await fetch(`${stage.servers.url}/v1/tables`, {
           method: 'POST',
           headers: { 'Content-Type': 'application/json' },
-          body: '{"name":"notes","partitions":2,"replication_factor":1}',
+          body: JSON.stringify({ name: 'notes', partitions: 2, replication_factor: REPLICAS }),
         })
       ).status,
   );

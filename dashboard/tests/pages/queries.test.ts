@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
 import type { Item, Table } from '../../src/api/types.ts';
+import { REPLICAS } from './failover.ts';
 import { startCluster, until } from './harness.ts';
 import { testLooks } from './look.ts';
 import { button, Stage } from './stage.ts';
@@ -20,14 +21,14 @@ const address = (values: Record<string, string>) =>
 const shown = (page: Page) =>
   page.locator('[data-row]').evaluateAll((rows) => rows.map((row) => row.getAttribute('title')));
 const ask = <A>(path: string, body?: object) =>
-  fetch(`${stage.servers.storage[0]!.url}/v1/tables/${path}`, {
+  fetch(`${stage.storage.url}/v1/tables/${path}`, {
     method: body ? 'POST' : 'GET',
     headers: { 'Content-Type': 'application/json' },
     body: body && JSON.stringify(body),
   }).then((answer) => answer.json() as Promise<A>);
 
 async function create(name: string, tickets: number): Promise<void> {
-  await stage.ask('/v1/tables', 'POST', { name, replication_factor: 1, indexes: [INBOX] });
+  await stage.ask('/v1/tables', 'POST', { name, replication_factor: REPLICAS, indexes: [INBOX] });
   await until(true, async () => 'items' in (await ask<object>(`${name}/items`)));
   for (let from = 0; from < tickets; from += 5000) {
     const puts = Array.from({ length: Math.min(5000, tickets - from) }, (_, i) => from + i).map(
@@ -155,6 +156,80 @@ test('a patch keeps its digits and the changes of others, and obeys its conditio
     '{"owner":"other","n":2,"id":12345678901234567890}',
   );
   expect(errors).toEqual([]);
+});
+
+test('a filtered list follows the table, on one page and beyond it', async () => {
+  const put = (...numbers: number[]) =>
+    ask(
+      'lively/batch',
+      numbers.map((n) => ({ op: 'put', key: keyOf(n), json: { n } })),
+    );
+  const shows = (...numbers: number[]) =>
+    until(numbers.map(keyOf).join(), async () => (await shown(page)).join());
+  const range = (from: number, length: number) => Array.from({ length }, (_, i) => from - i);
+
+  await create('lively', 10);
+  const question = { table: 'lively', where: '@.n >= 8', order: 'desc' };
+  const { page, errors } = await stage.open('viewer', address(question));
+  const searches: string[] = [];
+
+  await shows(9, 8);
+  page.on('request', (r) => /\/items\?.*where=/.test(r.url()) && searches.push(r.url()));
+  await put(3, 20);
+  await shows(20, 9, 8);
+  await ask('lively/batch', [
+    { op: 'patch', key: keyOf(9), merge: { n: 0 } },
+    { op: 'delete', key: keyOf(8) },
+  ]);
+  await shows(20);
+  expect(searches).toEqual([]);
+
+  await put(...range(159, 60));
+  await shows(...range(159, 50));
+  await put(200);
+  await shows(200, ...range(159, 49));
+  await button(page, 'Next').click();
+  await shows(...range(110, 11), 20);
+  expect(errors).toEqual([]);
+});
+
+test('a count sums a member over all its responses, and says if that is no number', async () => {
+  const { page, errors } = await stage.open('viewer', 'items?table=desk');
+
+  await page.getByLabel('Member to sum').fill('$.n');
+  await button(page, 'Count').click();
+  await page.getByText('25,000 matching items, in which $.n adds up to 312487500.').waitFor();
+  expect(errors).toEqual([]);
+  await page.getByLabel('Member to sum').fill('$.owner');
+  await button(page, 'Count').click();
+  await page.getByRole('alert').getByText('$.owner').waitFor();
+});
+
+test('a batch takes effect in all partitions or in none', async () => {
+  const lines = (...more: object[]) =>
+    [...Array.from({ length: 20 }, (_, n) => ({ op: 'put', key: keyOf(n), json: n })), ...more]
+      .map((op) => JSON.stringify(op))
+      .join('\n');
+  const stored = async () => (await ask<{ items?: Item[] }>('wide/items')).items?.length;
+
+  await stage.ask('/v1/tables', 'POST', {
+    name: 'wide',
+    partitions: 4,
+    replication_factor: REPLICAS,
+  });
+  await until(0, stored);
+  const { page } = await stage.open('writer', 'items?table=wide');
+
+  await button(page, 'Run a batch').click();
+  await page.getByLabel('All or nothing').check();
+  await page.getByLabel(/^Operations/).fill(lines({ op: 'check', key: 'none', if_present: true }));
+  await button(page, 'Run').click();
+  await page.getByText('21 operations, 21 failed.').waitFor();
+  await until(0, stored);
+  await page.getByLabel(/^Operations/).fill(lines());
+  await button(page, 'Run').click();
+  await page.getByText('20 operations, all succeeded.').waitFor();
+  await until(20, stored);
 });
 
 test('a viewer gets several items', async () => {

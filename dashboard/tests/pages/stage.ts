@@ -11,6 +11,7 @@ import {
   startBrowser,
   until,
   visit,
+  type Cluster,
   type Servers,
   type Visit,
 } from './harness.ts';
@@ -58,6 +59,11 @@ export class Stage<T extends Servers> {
     await this.killer?.watch(seen.page);
     await signIn(seen.page, role);
     return seen;
+  }
+
+  /* A storage server for the requests of the test itself. It is never killed. */
+  get storage(): { url: string; redis?: string } {
+    return this.killer?.cluster ?? (this.servers as Servers as Cluster).storage[0]!;
   }
 
   address = (page: string) => `${this.servers.dashboard}/#${page}`;

@@ -108,7 +108,8 @@ export function Batch({ table, onDone }: { table: Table; onDone: () => void }) {
       <h2>Batch</h2>
       <label>
         <span>
-          Operations, one per line: {writes ? 'put, patch, delete, get, touch, add' : 'get'}
+          Operations, one per line:{' '}
+          {writes ? 'put, patch, delete, get, touch, add, check' : 'get, check'}
         </span>
         <textarea
           name="operations"

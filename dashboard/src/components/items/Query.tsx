@@ -14,7 +14,7 @@ import { encode, go, hrefRaw, parse, route, text } from '../../lib/route.ts';
 import { TableChoice } from '../tables/TableChoice.tsx';
 
 const BYTES = ['prefix', 'key', 'pkey', ...EQUALS, 'from', 'to'] as const; // \x7f is a byte
-const TEXTS = ['where', 'select'] as const; // they have escapes of their own
+const TEXTS = ['where', 'select', 'sum'] as const; // they have escapes of their own
 
 type Name = (typeof BYTES)[number];
 type Fields = Record<Name | (typeof TEXTS)[number], string>;
@@ -101,6 +101,7 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
         where: encode(fields.where.trim()),
         select: encode(fields.select.trim()),
         count: counts ? '1' : '',
+        sum: counts ? encode(fields.sum.trim()) : '',
       }),
     });
 
@@ -133,7 +134,12 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
             value={by}
             onChange={(e) => {
               setBy(e.currentTarget.value);
-              setFields({ ...fieldsOf({}), where: fields.where, select: fields.select });
+              setFields({
+                ...fieldsOf({}),
+                where: fields.where,
+                select: fields.select,
+                sum: fields.sum,
+              });
             }}
           >
             <option value="">key</option>
@@ -173,6 +179,7 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
         <div class="filters">
           {input('where', 'Filter', 'grow', '@.status == "open" && @.total > 10')}
           {input('select', 'Members to show', 'some', 'all, or $.title,$.status')}
+          {input('sum', 'Member to sum', 'member', '$.total')}
           <div class="acts">
             <button class="btn main">Find</button>
             <button class="btn" name="count">

@@ -6,7 +6,7 @@ import { scanAgain, useScan, type Scan } from '../../api/scan.ts';
 import type { Table } from '../../api/types.ts';
 import { count, many } from '../../lib/format.ts';
 import { questionPath } from '../../lib/items/question.ts';
-import { route } from '../../lib/route.ts';
+import { route, text } from '../../lib/route.ts';
 import { Failed, Loading, Trouble } from '../State.tsx';
 import { AsOf } from './AsOf.tsx';
 import { ItemList } from './ItemList.tsx';
@@ -15,7 +15,9 @@ function Status({ table, scan, text }: { table: Table; scan: Scan; text: string 
   return (
     <p class="scan">
       <span role="status">{text}</span>
-      {!scan.running && scan.progress && <AsOf table={table.name} at={scan.progress.at} />}
+      {!scan.running && !scan.isLive && scan.progress && (
+        <AsOf table={table.name} at={scan.progress.at} />
+      )}
       {scan.running && scan.progress && (
         <button class="btn" onClick={scan.stop}>
           Stop
@@ -30,14 +32,18 @@ const examinedText = (n: number) => `${many(n, 'entry', 'entries')} examined`;
 /* An index can have several entries for one item, and a count has all of them. */
 export function Count({ table }: { table: Table }) {
   const { raw } = route.value;
-  const scan = useScan(questionPath(table.name, raw, 'count=true'));
-  const { count: n = 0, examined = 0, next } = scan.progress ?? {};
+  const stats = raw['sum'] ? [`stats=${raw['sum']}`] : [];
+  const scan = useScan(questionPath(table.name, raw, 'count=true', ...stats));
+  const { count: n = 0, examined = 0, next, sum = '0' } = scan.progress ?? {};
   const found = raw['by']
     ? many(n, 'matching index entry', 'matching index entries')
     : many(n, 'matching item');
+  const summed = raw['sum'] ? `, in which ${text(route.value, 'sum')} adds up to ${sum}` : '';
 
   if (scan.error) {
-    return scan.error.status === 400 ? null : <Trouble error={scan.error} />; // the list says why
+    const listSaysWhy = scan.error.status === 400 && !raw['sum'];
+
+    return listSaysWhy ? null : <Trouble error={scan.error} />;
   }
   if (scan.running) {
     return (
@@ -52,7 +58,7 @@ export function Count({ table }: { table: Table }) {
     <Status
       table={table}
       scan={scan}
-      text={next ? `Stopped at ${found}. There may be more.` : `${found}.`}
+      text={next ? `Stopped at ${found}${summed}. There may be more.` : `${found}${summed}.`}
     />
   );
 }

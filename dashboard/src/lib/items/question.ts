@@ -26,6 +26,14 @@ export function criteriaOf(raw: Question): string[] {
 export const searchOf = (raw: Question) =>
   [raw['table'], raw['by'], raw['match'], raw['order'], ...criteriaOf(raw)].join(' ');
 
+/* The path of a live query for these items. */
+export function livePath(table: string, raw: Question): string {
+  const index = raw['by'] ? [`index=${raw['by']}`] : [];
+  const select = raw['select'] ? [`select=${raw['select']}`] : [];
+
+  return `/v1/tables/${table}/live?${[...index, ...select, ...criteriaOf(raw)].join('&')}`;
+}
+
 /* The path of a request for these items, with further parameters. */
 export function questionPath(table: string, raw: Question, ...more: string[]): string {
   const source = raw['by'] ? `indexes/${raw['by']}/items` : 'items';
