@@ -13,7 +13,7 @@
 #define KVS_LEVEL_JOB_RESTS      11u /* a canceled job keeps how much it had left to move */
 #define KVS_LEVEL_TRACES         11u /* snapshots have the traces of dropped responses */
 #define KVS_LEVEL_TRANSACTIONS   11u /* partitions may have intents, and records an origin */
-#define KVS_LEVEL_QUERIES        11u /* several values, previous pages, ranks and live queries */
+#define KVS_LEVEL_RANGES         11u /* several values, previous pages, ranks and live queries */
 #define KVS_LEVEL_UPSERTS        11u /* and the operators of patches, and functions in filters */
 #define KVS_LEVEL_HEIRS          11u /* a move that is ready keeps the lead among its targets */
 #define KVS_LEVEL_ROUNDS         11u /* a command without a key may have several rounds */

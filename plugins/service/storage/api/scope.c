@@ -264,7 +264,7 @@ static void spans_order(struct scope *scope)
 
 static int take_alternatives(struct reading *a, const struct bounds *fixed, struct scope *scope)
 {
-    if (answer_below_level(a->s, a->req, a->t, KVS_LEVEL_QUERIES, "`in`")) {
+    if (answer_below_level(a->s, a->req, a->t, KVS_LEVEL_RANGES, "`in`")) {
         return 0;
     }
     if (fixed->member == member_count(fixed->def)) {
