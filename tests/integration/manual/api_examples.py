@@ -38,7 +38,7 @@ EXAMPLES = {
                                 """{"table": "notes", "op": "put", "key": "owl", "value": "grey"}]'"""),
     "transactions.read": ("", """--json '[{"table": "notes", "op": "get", "key": "owl"}]'"""),
     "items.changes": ("?after=start", ""),
-    "items.live": ("", ""),
+    "items.live": ("?prefix=fox", ""),
     "procedures.run": ("?partition_key=bank", "-d 'alice bob 0'"),
     "procedures.read": ("?partition_key=bank", "-d 'alice bob'"),
     "keys.load": ("", "--data-binary @step"),

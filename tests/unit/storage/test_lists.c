@@ -86,7 +86,7 @@ static void test_lists__many_expired_items__passed_in_rounds(void **state)
 /* ---- indexes that are being built ------------------------------------------------------------ */
 
 /* The response of another server to items.share: its index is being built. */
-static const char BUILDING[8] = {3, 0, 1};
+static const char BUILDING[8] = {4, 0, 1};
 static const char BUILDING_IN_VERSION_2[8] = {2, 0, 1};
 
 static const struct kvs_host *caller;
