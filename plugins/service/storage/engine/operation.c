@@ -8,7 +8,7 @@
 #include "kvs/method.h"
 #include "partition_private.h"
 
-#define ENTRY_OVERHEAD 32u /* about what an entry of an index takes besides its value and name */
+#define ENTRY_OVERHEAD 40u /* about what an entry of an index takes besides its value and name */
 /* Patches fill a batch only so far, which leaves room for the other operations and the response. */
 #define PATCHED_BATCH_MAX (40u << 20)
 
