@@ -3,7 +3,7 @@
 add_library(kvs-core STATIC)
 target_include_directories(kvs-core PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvs-core PUBLIC kvs::sdk PRIVATE kvs-flags PkgConfig::UV Threads::Threads)
-foreach(part base obs conf sched access api host)
+foreach(part base obs conf sched access api builtin host)
   add_subdirectory(${part})
 endforeach()
 

@@ -6,11 +6,11 @@
 #include <sys/statvfs.h>
 
 #include "base/mem.h"
-#include "host/history.h"
+#include "builtin/history.h"
+#include "builtin/recorder.h"
 #include "host/host_private.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
-#include "obs/recorder.h"
 #include "sched/sched.h"
 
 #define FILE_NAME "metrics.history"

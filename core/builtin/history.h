@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * GET /v1/history: past metrics of this server; see obs/recorder.h. */
+ * GET /v1/history: past metrics of this server; see builtin/recorder.h. */
 #ifndef KVS_CORE_HISTORY_H
 #define KVS_CORE_HISTORY_H
 

@@ -6,8 +6,8 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "builtin/recorder.h"
 #include "obs/metrics.h"
-#include "obs/recorder.h"
 
 #define MAGIC           "kvshist1"
 #define MAGIC_ENCRYPTED "kvshist2"

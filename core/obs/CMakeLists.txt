@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: MIT
-target_sources(kvs-core PRIVATE log.c metrics.c panic.c recorder.c)
+target_sources(kvs-core PRIVATE log.c metrics.c panic.c)

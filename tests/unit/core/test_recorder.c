@@ -14,9 +14,9 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "builtin/recorder.h"
 #include "host/host_private.h"
 #include "obs/metrics.h"
-#include "obs/recorder.h"
 
 #define T0        UINT64_C(1789999200000) /* a full hour */
 #define STEP      ((uint64_t)KVS__RECORDER_STEP_MS)

@@ -3,7 +3,7 @@
  * Runs the search commands, which have no key and work on all partitions in steps: the first
  * partition makes a plan, each partition is scanned slice by slice, and the first one merges the
  * partial results. That may lead to a further round, as for scores. FRAME_STEP in
- * sdk/internal/encodings/redis_frame.h has the format. */
+ * sdk/internal/redis/redis_frame.h has the format. */
 import { nameOf } from '../../lib/redis/commands.ts';
 import {
   cursorsOf,

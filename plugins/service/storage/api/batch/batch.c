@@ -10,7 +10,7 @@
  *      request. */
 #include <inttypes.h>
 
-#include "api/batch.h"
+#include "api/batch/batch.h"
 #include "kvs/levels.h"
 #include "transaction.h"
 

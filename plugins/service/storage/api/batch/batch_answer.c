@@ -4,7 +4,7 @@
  */
 #include <inttypes.h>
 
-#include "api/batch.h"
+#include "api/batch/batch.h"
 #include "holds/steps.h"
 
 static const struct kvs_mem_tag batch_memory = {"storage.client_batches"};

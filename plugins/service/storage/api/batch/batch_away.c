@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <strings.h>
 
-#include "api/batch.h"
+#include "api/batch/batch.h"
 
 /* Reads the members of a result, and sets *ret_size to the size of the value that it announces. */
 static int result_read(struct kvs_json_reader *r, uint64_t *ret_size)

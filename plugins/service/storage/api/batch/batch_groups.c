@@ -8,7 +8,7 @@
  * the sum of the SHAPE_* that apply. */
 #include <stdio.h>
 
-#include "api/batch.h"
+#include "api/batch/batch.h"
 #include "kvs/hashing.h"
 
 #define SHAPE_ADD  1 /* the operation is an add; see write_batch.root */

@@ -9,7 +9,7 @@
  * are computed again. */
 #include <inttypes.h>
 
-#include "api/batch.h"
+#include "api/batch/batch.h"
 
 #define OPS_FIRST 16u
 

@@ -2,7 +2,7 @@
  *
  * Asks each loop, and each other server that leads partitions of the table, for its share of a
  * page. When all have answered, it merges them and responds; see list.h. */
-#include "api/list.h"
+#include "api/list/list.h"
 
 const struct kvs_mem_tag list_memory = {"storage.lists"};
 

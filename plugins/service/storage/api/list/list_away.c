@@ -25,7 +25,7 @@
  * With the argument LEAN_ARG, rows may have the lean form (lean.h). Servers of 0.10.0 ignore it. */
 #include <stdio.h>
 
-#include "api/list.h"
+#include "api/list/list.h"
 
 #define VERSION_PLAIN 2u
 #define VERSION_FORMS 3u

@@ -5,7 +5,7 @@
  * Each partition counts the rest of the range. If the sum exceeds the limit of a page, they count
  * again, up to the earliest position at which one of them has its portion of that limit. If a
  * partition has no usable ranks, the page is read like any other. */
-#include "api/list.h"
+#include "api/list/list.h"
 
 void ranks_choose(struct query *q, uint32_t partition_count)
 {

@@ -2,8 +2,8 @@
  *
  * Merges the rows of the shares into a page, and decides which shares have to read more; see
  * list.h. */
-#include "api/list.h"
-#include "api/list_heap.h"
+#include "api/list/list.h"
+#include "api/list/list_heap.h"
 
 #define SPARE_BYTES    (16u << 10)
 #define WINDOW_ENTRIES 1024u /* of a share of a count; more if each window takes a call */

@@ -2,7 +2,7 @@
  *
  * The methods items.list and items.query: turns their parameters into a query, and starts it; see
  * list.h. The functions that take parameters return 0 after they have completed the request. */
-#include "api/list.h"
+#include "api/list/list.h"
 
 /* A request whose parameters are being read. */
 struct asking {

@@ -3,8 +3,8 @@
  * What one loop contributes to a list: a heap of cursors merges its partitions; see list.h. */
 #include <stdio.h>
 
-#include "api/list.h"
-#include "api/list_heap.h"
+#include "api/list/list.h"
+#include "api/list/list_heap.h"
 
 /* The work of one round of the loop, which takes about a millisecond, in bytes of JSON. */
 #define ROUND_WORK     (512u << 10)

@@ -18,7 +18,7 @@
 #ifndef STORAGE_TRANSACTIONS_H
 #define STORAGE_TRANSACTIONS_H
 
-#include "api/batch.h"
+#include "api/batch/batch.h"
 #include "holds/steps.h"
 
 extern const struct kvs_mem_tag transaction_memory;
