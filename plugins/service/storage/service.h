@@ -141,9 +141,9 @@ struct loop {
     uint32_t progress_armed, ending;
     struct part *dirty;
     struct fetch_share *fetches; /* fetches of followers that wait for new records */
-    /* Requests that read many changes take turns: each round of the loop continues one of them
-     * (api/changes/changes.c). They form a ring, and this is its last element or NULL. */
-    struct feed_share *turns;
+    /* Long reads take turns: each round of the loop continues one of them (api/turns.c). They
+         * form a ring, and this is its last element or NULL. */
+    struct reader_turn *turns;
     struct kvs_task turn;
     /* Selects the partition with which the next fetch starts, so that every partition gets its
      * turn. */

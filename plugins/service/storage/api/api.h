@@ -58,6 +58,16 @@ enum accepted { ACCEPTS_JSON, ACCEPTS_NDJSON, ACCEPTS_LEAN };
  * counts. */
 enum accepted accepted_form(struct kvs_slice accept);
 
+/* ---- turns.c --------------------------------------------------------------------------------- */
+
+struct reader_turn {
+    struct reader_turn *behind;
+    void (*run)(struct reader_turn *t);
+};
+
+/* Calls `run` in a later round of this loop, after the readers that have waited longer. */
+void reader_turn_await(struct loop *l, struct reader_turn *t, void (*run)(struct reader_turn *t));
+
 /* ---- forms.c --------------------------------------------------------------------------------- */
 
 #define MERGE_PATCH "application/merge-patch+json"

@@ -231,6 +231,8 @@ void partition_seek_range(struct partition *p, const struct cursor_range *range,
         twin_seek(ret_c, from, mode);
     } else {
         ret_c->ops->seek(s != NULL ? s->map : p->index, from, mode, &ret_c->at);
+    }
+    if (range->source == SOURCE_INDEX && !range->is_short) {
         fetching_begin(ret_c, range->reads_values);
     }
     settle(ret_c);

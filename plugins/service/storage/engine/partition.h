@@ -597,7 +597,7 @@ struct cursor_range {
     /* An item with several entries in the range is shown at the first one; or if this is set, at
      * the last. */
     uint32_t is_reversed;
-    uint32_t reads_values; /* a hint */
+    uint32_t reads_values, is_short; /* hints: it fetches values ahead, or nothing */
     enum cursor_source source;
     struct kvs_slice owner; /* the partition key, unless the source is SOURCE_INDEX */
 };

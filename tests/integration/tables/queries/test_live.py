@@ -130,3 +130,20 @@ def test_a_feed_reports_deletes_in_a_page_that_is_repeated(cluster, count):
         copy -= set(map(name_of, changes))
         after = page["next"]
     assert copy == set(orders.items)
+
+
+def test_a_small_result_gets_no_ids_of_other_items(cluster):
+    _, orders = started(cluster, 1)
+    live = Live(orders, {"index": "state", "eq": "a"})
+    live.settle()
+    orders.table.served("PUT", "/items/other", {"state": "b"})
+    assert live.poll()["changes"] == []
+
+
+def test_changes_that_are_too_costly_reset_a_query(cluster):
+    _, orders = started(cluster, 1)
+    live = Live(orders, {"where": "search(@.s, '(a+)+[0-9]')"})
+    until("it is ready", lambda: live.poll().get("ready"))
+    orders.table.served("PUT", "/items/costly", {"s": "a" * 100_000})
+    orders.table.served("DELETE", "/items/costly")
+    assert live.poll()["reset"]

@@ -236,6 +236,7 @@ static void visited(struct kvs_task *task)
     struct feed *f = KVS_CONTAINER_OF(task, struct feed, visited);
     int turns = copy_turns(f);
 
+    live_sift(f);
     if (turns && f->phase == FEED_LOOK && feed_fault(f) == FEED_OK &&
         (!is_page_full(f) || needs_placing(f))) {
         visit(f, FEED_LOOK);
@@ -333,6 +334,9 @@ void feed_from_start(struct feed *f)
     }
     f->is_first = 1;
     f->is_reset = f->is_live;
+    if (f->held != NULL) {
+        f->held->count = 0;
+    }
     f->has_copied = f->part_count == 0;
     feed_copies(f, 0);
 }
@@ -340,11 +344,12 @@ void feed_from_start(struct feed *f)
 void feed_reset(struct feed *f)
 {
     const struct table *t = map_table_by_id(loop_here(f->svc)->map, f->table_id);
+    uint32_t was_reset = f->is_reset; /* then the client should try again later */
     int rc;
 
     shares_release(f);
     feed_from_start(f);
-    rc = t == NULL ? KVS_ENOTLEADER : shares_make(f, t);
+    rc = t == NULL || was_reset ? KVS_ENOTLEADER : shares_make(f, t);
     if (rc != 0) {
         feed_refuse(f, rc == KVS_ENOMEM ? FEED_NO_MEMORY : FEED_MOVED);
     } else {

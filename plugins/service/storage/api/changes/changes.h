@@ -17,6 +17,7 @@
 
 #include "api/scope.h"
 
+#define HELD_COUNT_MAX      100u
 #define FEED_PARTITIONS_MAX 256u /* maximum number of partitions in one request */
 
 /* Reasons why changes cannot be returned. If there are several, the one with the highest number is
@@ -91,6 +92,7 @@ struct feed_share {
     int node;                 /* index of the other server in the map; -1: this server */
     uint32_t loop, count;
     struct kvs_buf out;            /* changes as lines of JSON */
+    size_t sifted;                 /* live_sift has seen so much of `out` */
     struct kvs_reservation memory; /* for `out`, and its copy in the response */
     uint32_t fault;                /* enum feed_fault */
     uint32_t is_silent;            /* a replica has lost contact with its leader */
@@ -112,9 +114,14 @@ struct feed_share {
     uint32_t has_read;        /* `read` has a result */
     struct kvs_slice batches; /* the part of the result that has not been used yet */
     uint64_t read_end;        /* high watermark when the read was started */
-    /* Next share in the loop's ring of shares that wait for their turn. */
-    struct feed_share *behind;
+    struct reader_turn turn;
     struct feed_call *call; /* the call to the other server that is in progress, or NULL */
+};
+
+/* D12: hashes of the ids that the client of a live query holds, as long as those are few. */
+struct held_ids {
+    uint32_t count; /* above HELD_COUNT_MAX: they are not known */
+    uint64_t hashes[HELD_COUNT_MAX];
 };
 
 struct feed {
@@ -133,6 +140,7 @@ struct feed {
     struct scope scope;
     uint32_t is_live;
     struct forms forms;      /* if it is live */
+    struct held_ids *held;   /* likewise, on the server that has the client */
     struct feed_part *parts; /* [part_count], sorted by number */
     uint32_t part_count;
     uint32_t copying; /* index of the partition being copied; part_count: none */
@@ -245,6 +253,9 @@ void live_begin(struct live_judge *j, struct feed_share *sh, struct partition *p
 /* Appends at most one line to the share. Returns an enum feed_fault. */
 uint32_t live_take(struct live_judge *j, const struct log_change *c);
 void live_end(struct live_judge *j);
+/* Updates f->held with the new lines of the shares, and drops those that the client would
+ * ignore. */
+void live_sift(struct feed *f);
 
 /* changes_away.c */
 

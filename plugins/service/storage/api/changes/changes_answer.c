@@ -338,6 +338,7 @@ static void give_piece(struct feed *f)
     }
     for (uint32_t i = 0; i < f->share_count; i++) {
         kvs_buf_fini(&f->shares[i].out);
+        f->shares[i].sifted = 0;
         feed_weigh(&f->shares[i]);
     }
     f->has_copied = f->is_reset = 0;
@@ -445,8 +446,7 @@ void feed_answer(struct feed *f)
         feed_finish(f);
     } else if (ask_others(f, fault)) {
         return;
-    } else if (f->is_live && !f->is_away && (fault == FEED_TOO_OLD || fault == FEED_LOST) &&
-               !f->is_reset) {
+    } else if (f->is_live && !f->is_away && (fault == FEED_TOO_OLD || fault == FEED_LOST)) {
         feed_reset(f);
     } else if (fault != FEED_OK && !f->is_away) {
         feed_refuse(f, fault);

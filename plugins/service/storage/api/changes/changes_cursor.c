@@ -14,7 +14,7 @@
  * one partition also serves a request for one of its children.
  *
  * The cursor of a live query is secret, because it may have a key that the filter hides. It has the
- * layout of format 5, with the id of its index before the number of partitions. */
+ * layout of format 5, with the id of its index and its held_ids before the number of partitions. */
 #include "api/changes/changes.h"
 
 #define FORMAT       4u
@@ -34,11 +34,27 @@ static int is_foreign(const struct storage *s, struct kvs_slice b)
            kvs_get_u32(b.ptr + b.len - 4) == kvs_crc32c(0, b.ptr, b.len - 4);
 }
 
+static void held_write(struct kvs_writer *w, const struct held_ids *held)
+{
+    kvs_write_varint(w, held->count);
+    for (uint32_t i = 0; held->count <= HELD_COUNT_MAX && i < held->count; i++) {
+        kvs_write_u64(w, held->hashes[i]);
+    }
+}
+
+static void held_read(struct kvs_reader *in, struct held_ids *ret)
+{
+    ret->count = (uint32_t)kvs_read_varint(in);
+    for (uint32_t i = 0; ret->count <= HELD_COUNT_MAX && i < ret->count; i++) {
+        ret->hashes[i] = kvs_read_u64(in);
+    }
+}
+
 const char *feed_cursor(const struct feed *f, struct kvs_arena *arena)
 {
     int copies = f->copying < f->part_count;
-    size_t size =
-        HEAD + (f->part_count + 4u) * 20u + (copies ? f->copied->len : 0) + TAIL + CURSOR_MAC;
+    size_t size = HEAD + (f->part_count + 4u) * 20u + (copies ? f->copied->len : 0) +
+                  (f->is_live ? sizeof *f->held : 0) + TAIL + CURSOR_MAC;
     char *bytes = kvs_arena_alloc(arena, size);
     struct kvs_writer w;
 
@@ -51,6 +67,7 @@ const char *feed_cursor(const struct feed *f, struct kvs_arena *arena)
     kvs_write_u32(&w, f->first_id);
     if (f->is_live) {
         kvs_write_varint(&w, f->scope.secondary_id);
+        held_write(&w, f->held);
     }
     if (f->is_live || f->partition_count != f->root_count) {
         kvs_write_varint(&w, f->partition_count);
@@ -187,7 +204,7 @@ int feed_cursor_take(struct feed *f, struct kvs_slice text, const char **ret_why
 {
     struct kvs_reader in = {0};
     int rc = text_open(f, text, &in.rest);
-    uint64_t query, count, secondary_id;
+    uint64_t query, count, secondary_id = 0;
     uint8_t format;
 
     *ret_why =
@@ -200,7 +217,10 @@ int feed_cursor_take(struct feed *f, struct kvs_slice text, const char **ret_why
     if (kvs_read_u32(&in) != f->first_id) {
         return KVS_ENOTFOUND;
     }
-    secondary_id = f->is_live ? kvs_read_varint(&in) : 0;
+    if (f->is_live) {
+        secondary_id = kvs_read_varint(&in);
+        held_read(&in, f->held);
+    }
     count = format == FORMAT ? f->root_count : kvs_read_varint(&in);
     if (query != f->query && !is_query_of_parent(f, query, count)) {
         *ret_why = f->seed != 0

@@ -268,6 +268,7 @@ void items_live(void *self, struct kvs_request *req)
     }
     f = feed_new(s, req, t);
     f->is_live = 1;
+    f->held = kvs_arena_xcalloc(&req->arena, sizeof *f->held);
     f->forms =
         (struct forms){.where = kvs_arg(req, LIVE_WHERE), .select = kvs_arg(req, LIVE_SELECT)};
     if (answer_bad_forms(s, req, &f->forms)) {

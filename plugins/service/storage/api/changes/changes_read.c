@@ -20,6 +20,7 @@
 #define UNIT_BYTES  (40u << 20) /* a page ends within a unit once it has so many */
 #define READ_BYTES  (1u << 20)  /* bytes read from the journal at a time */
 
+#define VISIT_COST      32           /* of a partition without changes, in bytes */
 #define INHERITED_BYTES (256u << 10) /* what such a read costs at least */
 
 /* ---- one partition --------------------------------------------------------------------------- */
@@ -443,33 +444,17 @@ static void share_rest(struct feed_share *sh)
     sh->rests = 1;
 }
 
-/* Lets the share that has waited longest continue. There is one turn in each round of the loop. */
-static void on_turn(struct kvs_task *task)
+static void on_turn(struct reader_turn *turn)
 {
-    struct loop *l = KVS_CONTAINER_OF(task, struct loop, turn);
-    struct feed_share *last = l->turns, *first = last->behind;
+    struct feed_share *sh = KVS_CONTAINER_OF(turn, struct feed_share, turn);
 
-    last->behind = first->behind;
-    l->turns = first == last ? NULL : last;
-    if (l->turns != NULL) {
-        kvs_post(l->svc->host, l->index, &l->turn);
-    }
-    first->room = ROUND_BYTES;
-    share_run(first);
+    sh->room = ROUND_BYTES;
+    share_run(sh);
 }
 
 static void wait_for_turn(struct feed_share *sh)
 {
-    struct loop *l = &sh->feed->svc->loops[sh->loop];
-
-    sh->behind = l->turns == NULL ? sh : l->turns->behind;
-    if (l->turns == NULL) {
-        l->turn.run = on_turn;
-        kvs_post(l->svc->host, l->index, &l->turn);
-    } else {
-        l->turns->behind = sh;
-    }
-    l->turns = sh;
+    reader_turn_await(&sh->feed->svc->loops[sh->loop], &sh->turn, on_turn);
 }
 
 /* Called when no more is read of a partition. If that is within a unit, its last change says so. */
@@ -555,6 +540,10 @@ void feed_read(struct kvs_task *task)
     share_enter(sh, SHARE_READING);
     sh->done = sh->rests = sh->is_silent = sh->is_confirmed = 0;
     sh->looked = 0;
-    sh->room = ROUND_BYTES;
+    if (sh->feed->copying == 0 || sh->feed->copying == sh->feed->part_count) {
+        sh->room = ROUND_BYTES;
+    } else { /* one visit follows another, for as long as the page has room */
+        sh->room -= (int64_t)feed_active(sh) * VISIT_COST;
+    }
     share_run(sh);
 }

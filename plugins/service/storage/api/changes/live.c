@@ -6,7 +6,10 @@
  * concern the query becomes one of these lines, and the client ignores an id that it does not hold:
  *
  *   {"id":ID,"sort":HEX,"item":{..}}    the item is in the result now
- *   {"id":ID}                           it is not */
+ *   {"id":ID}                           it is not
+ *
+ * In a busy table, those of the second kind would end every wait at once. So the cursor of a small
+ * result has its ids, and the others are dropped. */
 #include <sodium.h>
 
 #include "api/changes/changes.h"
@@ -132,9 +135,10 @@ uint32_t live_take(struct live_judge *j, const struct log_change *c)
         put_id(j, c);
         kvs_buf_append_str(&j->share->out, "\"}\n");
     }
-    return outcome == FORMS_TOO_COSTLY  ? FEED_TOO_COSTLY
-           : outcome == FORMS_NO_MEMORY ? FEED_NO_MEMORY
-                                        : FEED_OK;
+    if (outcome == FORMS_TOO_COSTLY) { /* the present items may be cheaper than their changes */
+        return c->kind == CHANGE_COPY ? FEED_TOO_COSTLY : FEED_LOST;
+    }
+    return outcome == FORMS_NO_MEMORY ? FEED_NO_MEMORY : FEED_OK;
 }
 
 void live_begin(struct live_judge *j, struct feed_share *sh, struct partition *p,
@@ -147,4 +151,52 @@ void live_begin(struct live_judge *j, struct feed_share *sh, struct partition *p
 void live_end(struct live_judge *j)
 {
     kvs_arena_fini(&j->arena);
+}
+
+/* ---- the ids that the client holds ----------------------------------------------------------- */
+
+/* Returns whether the client needs this line. */
+static int line_sift(struct held_ids *held, struct kvs_slice line)
+{
+    const char *id = line.ptr + strlen("{\"id\":\""), *end = line.ptr + line.len;
+    const char *quote = id < end ? memchr(id, '"', (size_t)(end - id)) : NULL;
+    uint64_t hash;
+    uint32_t i = 0;
+
+    if (held->count > HELD_COUNT_MAX || quote == NULL) {
+        return 1;
+    }
+    hash = kvs_hash64(kvs_slice(id, (size_t)(quote - id)), 0);
+    while (i < held->count && held->hashes[i] != hash) {
+        i++;
+    }
+    if (quote[1] == '}' && i == held->count) {
+        return 0;
+    }
+    if (quote[1] == '}') {
+        held->hashes[i] = held->hashes[--held->count];
+    } else if (i == held->count && held->count++ < HELD_COUNT_MAX) {
+        held->hashes[i] = hash;
+    }
+    return 1;
+}
+
+void live_sift(struct feed *f)
+{
+    for (struct feed_share *sh = f->shares; f->held != NULL && sh < f->shares + f->share_count;
+         sh++) {
+        size_t at = sh->sifted;
+
+        for (const char *end; at < sh->out.len &&
+                              (end = memchr(sh->out.ptr + at, '\n', sh->out.len - at)) != NULL;) {
+            size_t len = (size_t)(end - sh->out.ptr) + 1 - at;
+
+            if (line_sift(f->held, kvs_slice(sh->out.ptr + at, len))) {
+                memmove(sh->out.ptr + sh->sifted, sh->out.ptr + at, len);
+                sh->sifted += len;
+            }
+            at += len;
+        }
+        sh->sifted = sh->out.len = timing_at_most(sh->sifted, sh->out.len);
+    }
 }

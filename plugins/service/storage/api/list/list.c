@@ -4,6 +4,8 @@
  * page. When all have answered, it merges them and responds; see list.h. */
 #include "api/list/list.h"
 
+#define NARROW_MAX 512u /* opening more cursors takes milliseconds */
+
 const struct kvs_mem_tag list_memory = {"storage.lists"};
 
 static void answer_list(struct gather *g);
@@ -153,6 +155,20 @@ static void answer_list(struct gather *g)
 
 /* ---- asking ---------------------------------------------------------------------------------- */
 
+static void share_read(struct share *sh)
+{
+    if (sh->held[0] == '\0' && share_run(sh)) {
+        kvs_post(sh->list->svc->host, sh->loop, &sh->task);
+    } else {
+        gather_answered(&sh->list->gather);
+    }
+}
+
+static void on_turn(struct reader_turn *turn)
+{
+    share_read(KVS_CONTAINER_OF(turn, struct share, turn));
+}
+
 static void share_arrives(struct kvs_task *task)
 {
     struct share *sh = KVS_CONTAINER_OF(task, struct share, task);
@@ -161,10 +177,10 @@ static void share_arrives(struct kvs_task *task)
         share_ask(sh);
     } else if (!share_has_turn(sh)) {
         return;
-    } else if (sh->held[0] == '\0' && share_run(sh)) {
-        kvs_post(sh->list->svc->host, sh->loop, task);
+    } else if (share_width(sh) > NARROW_MAX) {
+        reader_turn_await(&sh->list->svc->loops[sh->loop], &sh->turn, on_turn);
     } else {
-        gather_answered(&sh->list->gather);
+        share_read(sh);
     }
 }
 

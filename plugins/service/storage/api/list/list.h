@@ -129,6 +129,7 @@ struct share {
     struct kvs_buf json, positions, rows;
     struct kvs_buf after;   /* if not empty, the next round continues after this position */
     const struct row *next; /* for the merge */
+    struct reader_turn turn;
     struct kvs_reservation memory;
 };
 
@@ -169,6 +170,14 @@ static inline struct kvs_slice row_position(const struct share *sh, const struct
 static inline struct kvs_slice row_json(const struct share *sh, const struct row *row)
 {
     return kvs_slice(row->json_len == 0 ? "" : sh->json.ptr + row->json_at, row->json_len);
+}
+
+/* How many cursors a share opens in each round. */
+static inline size_t share_width(const struct share *sh)
+{
+    const struct scope *scope = &sh->list->q.scope;
+
+    return (size_t)sh->partition_count * scope->span_count * (scope->owner.ptr != NULL ? 2 : 1);
 }
 
 static inline int list_forgets(const struct list *l)

@@ -44,6 +44,7 @@ void quota_narrow(struct share *sh)
     uint64_t *entries = &sh->quota.of[MEASURE_ENTRIES];
     uint64_t window = sh->owner == OWNER_HERE ? WINDOW_ENTRIES : 4 * WINDOW_ENTRIES;
 
+    window += 2 * share_width(sh);
     if (list_forgets(sh->list) && *entries > window) {
         *entries = window;
     }

@@ -9,6 +9,7 @@
 /* The work of one round of the loop, which takes about a millisecond, in bytes of JSON. */
 #define ROUND_WORK     (512u << 10)
 #define WORK_PER_ENTRY UINT64_C(128)
+#define WORK_PER_SEEK  (4u * WORK_PER_ENTRY)  /* a round reads for at least as long as it seeks */
 #define WORK_PER_REST  (64u * WORK_PER_ENTRY) /* for CURSOR_SKIP_MAX invisible entries */
 
 /* A cursor in one span of one partition. */
@@ -106,7 +107,7 @@ static int walk(struct share *sh, struct parsed_forms *forms, struct heap *h)
 {
     const struct query *q = &sh->list->q;
     struct kvs_slice added = {0};
-    uint64_t work = 0;
+    uint64_t work = 0, work_max = ROUND_WORK + share_width(sh) * WORK_PER_SEEK;
 
     heap_order(h);
     while (h->count > 0) {
@@ -131,7 +132,7 @@ static int walk(struct share *sh, struct parsed_forms *forms, struct heap *h)
             added = position;
         }
         sources_step(h);
-        if (work > ROUND_WORK && h->count > 0 && !kvs_slice_eq(h->at[0].position, position)) {
+        if (work > work_max && h->count > 0 && !kvs_slice_eq(h->at[0].position, position)) {
             kvs_buf_clear(&sh->after);
             kvs_buf_append(&sh->after, position.ptr, position.len);
             return 1;
@@ -250,6 +251,7 @@ static void span_open(struct share *sh, const struct table *t, const struct span
                                  .includes_after = share_includes_after(sh),
                                  .is_reversed = q->is_backward,
                                  .reads_values = !q->counts || forms_are_given(&q->forms),
+                                 .is_short = q->scope.span_count > 1,
                                  .owner = q->scope.owner};
 
     for (uint32_t i = 0; i < t->partition_count; i++) {
@@ -282,8 +284,7 @@ static void share_hold(struct share *sh, uint64_t more_bytes)
 static int rows_read(struct share *sh, const struct table *t)
 {
     const struct query *q = &sh->list->q;
-    size_t count =
-        (size_t)sh->partition_count * q->scope.span_count * (q->scope.owner.ptr != NULL ? 2 : 1);
+    size_t count = share_width(sh);
     struct sources s = {.heap.descending = q->descending};
     int more = 0;
 
