@@ -304,7 +304,7 @@ enum query_order { ORDER_ASCENDING, ORDER_DESCENDING };
 /* Which versions a read sees, by its parameter `read`. */
 static inline uint32_t versions_read(const struct kvs_request *req, uint32_t arg)
 {
-    return req->args[arg].u == READ_UNCOMMITTED ? READ_UNCOMMITTED : READ_COMMITTED;
+    return kvs_arg_at(req, arg)->u == READ_UNCOMMITTED ? READ_UNCOMMITTED : READ_COMMITTED;
 }
 
 enum {
