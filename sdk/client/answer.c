@@ -258,6 +258,40 @@ int answer_item(struct record *rec, struct kvs_slice json)
     return read_item(rec, &(struct answer){.json = json}, &r, &rec->r.item);
 }
 
+/* Reads a change of a live query, whose opening bracket was already read. */
+static int read_live(struct record *rec, struct answer *a, struct kvs_json_reader *r,
+                     struct kvs_item *item)
+{
+    struct kvs_slice name, id = {NULL, 0}, sort = {NULL, 0};
+    struct kvs_json_value v;
+    uint32_t n = 0;
+    int more, rc = 0;
+
+    *item = (struct kvs_item){.version = NULL};
+    while (rc == 0 && (more = kvs_json_member(r, &n, &name)) > 0) {
+        if (kvs_json_read(r, &v) != 0) {
+            return KVS_EPEER;
+        }
+        if (v.type == KVS_JSON_OBJECT && kvs_slice_eq_str(name, "item")) {
+            rc = read_item(rec, a, r, item);
+        } else if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "id")) {
+            id = v.text;
+        } else if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "sort")) {
+            sort = v.text;
+        } else if (kvs_json_skip(r, &v) != 0) {
+            return KVS_EPEER;
+        }
+    }
+    if (rc != 0 || more < 0 || id.len == 0 ||
+        (sort.ptr != NULL) != (item->key.ptr != NULL && item->version != NULL)) {
+        return rc != 0 ? rc : KVS_EPEER;
+    }
+    rc = record_keep(rec, &id) | record_keep(rec, &sort);
+    item->id = id.ptr;
+    item->sort = sort.ptr;
+    return rc != 0 ? KVS_ENOMEM : 0;
+}
+
 static int read_items(struct record *rec, struct answer *a, struct kvs_json_reader *r)
 {
     struct kvs_item *items = NULL;
@@ -283,7 +317,7 @@ static int read_items(struct record *rec, struct answer *a, struct kvs_json_read
         if (kvs_json_read(r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
             return KVS_EPEER;
         }
-        rc = read_item(rec, a, r, &items[count]);
+        rc = (rec->is_live ? read_live : read_item)(rec, a, r, &items[count]);
         if (rc != 0) {
             return rc;
         }
@@ -294,6 +328,25 @@ static int read_items(struct record *rec, struct answer *a, struct kvs_json_read
     return more < 0 ? KVS_EPEER : 0;
 }
 
+/* Reads a member of a page that has no items. */
+static int page_member(struct record *rec, struct kvs_slice name, const struct kvs_json_value *v)
+{
+    const char **cursor = kvs_slice_eq_str(name, "next")       ? &rec->r.next
+                          : kvs_slice_eq_str(name, "previous") ? &rec->r.previous
+                                                               : NULL;
+
+    if (cursor != NULL && v->type == KVS_JSON_STRING) {
+        *cursor = kvs_arena_strdup(&rec->arena, v->text);
+        return *cursor == NULL ? KVS_ENOMEM : 0;
+    }
+    if (kvs_slice_eq_str(name, "examined")) {
+        rec->examined = number_of(v);
+    }
+    rec->is_reset |= v->type == KVS_JSON_TRUE && kvs_slice_eq_str(name, "reset");
+    rec->is_ready |= v->type == KVS_JSON_TRUE && kvs_slice_eq_str(name, "ready");
+    return 0;
+}
+
 int answer_page(struct record *rec, struct answer a)
 {
     struct kvs_json_reader r;
@@ -302,6 +355,8 @@ int answer_page(struct record *rec, struct answer a)
     uint32_t n = 0;
     int more, rc = 0, has_items = 0;
 
+    rec->r.next = rec->r.previous = NULL;
+    rec->is_reset = rec->is_ready = 0;
     kvs_json_begin(&r, a.json, &rec->arena);
     if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
         return KVS_EPEER;
@@ -317,16 +372,8 @@ int answer_page(struct record *rec, struct answer a)
         } else if (v.type == KVS_JSON_NUMBER && kvs_slice_eq_str(name, "count")) {
             has_items = 1;
             rec->count = number_of(&v);
-        } else if (v.type == KVS_JSON_NUMBER && kvs_slice_eq_str(name, "examined")) {
-            rec->examined = number_of(&v);
         } else {
-            if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "next")) {
-                rec->r.next = kvs_arena_strdup(&rec->arena, v.text);
-                if (rec->r.next == NULL) {
-                    return KVS_ENOMEM;
-                }
-            }
-            rc = kvs_json_skip(&r, &v) != 0 ? KVS_EPEER : 0;
+            rc = kvs_json_skip(&r, &v) != 0 ? KVS_EPEER : page_member(rec, name, &v);
         }
         if (rc != 0) {
             return rc;

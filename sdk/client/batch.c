@@ -737,15 +737,19 @@ static int write_down(struct batch *b, const char *table, const struct kvs_op *o
 
     text_reserve(b, ops);
     for (uint32_t i = 0; i < b->count; i++) {
-        int rc = op_check(rec, table, &ops[i]);
+        struct kvs_op op = ops[i];
+        const char *name = table;
+        int rc;
 
+        within_apply(&rec->arena, &name, &op.partition_key);
+        rc = op_check(rec, name, &op);
         b->lines[i] =
             (struct line){.next = END,
                           .is_read = (uint32_t)op_only_reads(&ops[i]),
                           .may_miss = ops[i].kind == KVS_OP_GET || ops[i].kind == KVS_OP_DELETE};
         b->call->retry.write |= !b->lines[i].is_read;
         if (rc == 0) {
-            put_line(b, &ops[i], &b->lines[i]);
+            put_line(b, &op, &b->lines[i]);
         } else if ((b->flags & KVS_BATCH_ALL_OR_NONE) != 0) {
             const char *detail = rec->r.detail;
 
@@ -783,6 +787,7 @@ static int fill_in(struct batch *b, const char *table, const struct kvs_op *ops,
     }
     rec->r.idempotency_key = record_text(rec, kvs_slice_str(b->key));
     b->call->table = record_text(rec, kvs_slice_str(table == NULL ? "" : table));
+    within_apply(&rec->arena, &b->call->table, &(struct kvs_slice){NULL, 0});
     return write_down(b, table, ops);
 }
 

@@ -7,7 +7,8 @@
  *   lock.c update.c ranges.c        built from those: locks, read-modify-write, full pages and
  *   indexes.c                       counts, adding and dropping indexes
  *   commit.c transaction.c          transactions: lists of operations, and functions
- *   where.c                         inserts values into a filter
+ *   iter.c feed.c live.c            iterators; watches of many partitions; live queries
+ *   where.c within.c                insert values into a filter, and a partition key into a table
  *   process.c                       forks and interruptions
  *   calls.c choose.c state.c        run a call from its first attempt to the last
  *   follow.c                        the map, fetched when it is missing or outdated
@@ -64,9 +65,10 @@ struct record {
     struct kvs_result r; /* must be first; this is what the user gets */
     struct kvs_arena arena;
     struct kvs_buf body;
-    struct record *parts, *next; /* records that own strings of this result */
-    uint64_t count, examined;    /* members of a page, or 0 */
-    char first[768];             /* first chunk of the arena */
+    struct record *parts, *next;     /* records that own strings of this result */
+    uint64_t count, examined;        /* members of a page, or 0 */
+    int is_live, is_reset, is_ready; /* it is a page of a live query, with these members */
+    char first[768];                 /* first chunk of the arena */
 };
 
 struct record *record_new(void); /* returns NULL if out of memory */
@@ -81,6 +83,8 @@ void record_fail(struct record *rec, int code, const char *fmt, ...) KVS_PRINTF(
 const char *record_text(struct record *rec, struct kvs_slice text);
 /* Replaces bytes of the caller with a copy in the arena. Returns nonzero if out of memory. */
 int record_keep(struct record *rec, struct kvs_slice *bytes);
+/* The same for a list of strings that ends with NULL. */
+int record_keep_list(struct record *rec, const char *const **list);
 
 /* ---- answer.c: responses of the API ---------------------------------------------------------- */
 
@@ -593,15 +597,55 @@ int ask_of_table(struct kvs_client *c, const char *table, const struct kvs_ask *
 
 /* ---- pages.c --------------------------------------------------------------------------------- */
 
-enum page_kind { PAGE_ITEMS, PAGE_CHANGES, PAGE_COUNT };
+enum page_kind { PAGE_ITEMS, PAGE_BEFORE, PAGE_COUNT, PAGE_CHANGES, PAGE_LIVE };
+
+struct page_ask {
+    enum page_kind kind;
+    const char *table;
+    struct kvs_query query;
+    const char *cursor;           /* or NULL */
+    const char *stats, *group_by; /* for PAGE_COUNT; or NULL */
+    uint32_t idle_count;          /* for PAGE_CHANGES: the empty pages in a row before this one */
+};
 
 /* Starts the request of a page. *ret_call is valid until `done` is called. */
-int page_start(struct kvs_client *c, const char *table, const struct kvs_query *q,
-               const char *cursor, enum page_kind kind, kvs_done_fn done, void *arg,
+int page_start(struct kvs_client *c, const struct page_ask *ask, kvs_done_fn done, void *arg,
                struct call **ret_call);
+struct kvs_result *page_run(struct kvs_client *c, const struct page_ask *ask);
 /* Whether the server has come closer to the end of the range with this page. */
 int page_has_progress(const struct kvs_result *page);
 /* The error for a server that keeps sending pages without progress. */
 struct kvs_result *page_stuck(void);
+
+/* ---- feed.c ---------------------------------------------------------------------------------- */
+
+/* Whether this is the cursor of a table that has too many partitions for one request. */
+int feed_has_ranges(const char *cursor);
+/* For such a cursor: appends the parameters of its first range to the path, and makes the call read
+ * the response. Returns how long the server may wait. */
+uint64_t feed_range_ask(struct call *call, const struct page_ask *ask, struct kvs_buf *path);
+/* Called with the error of a request for changes. If that is the first request and the table needs
+ * ranges, returns an empty page whose `next` has them, or the error that has prevented this. */
+struct kvs_result *feed_divide(struct kvs_client *c, const struct page_ask *ask,
+                               struct kvs_result *take_error);
+
+/* ---- live.c ---------------------------------------------------------------------------------- */
+
+struct live; /* the items that a program has been told about */
+
+struct live *live_new(void); /* returns NULL if out of memory */
+void live_free(struct live *l);
+/* Replaces the items of a page with the differences that they make. Returns 0 or KVS_ENOMEM,
+ * which may be final. */
+int live_take(struct live *l, struct record *page);
+
+/* ---- within.c -------------------------------------------------------------------------------- */
+
+/* If *table comes from kvs_within, replaces it and *partition_key with its parts, in the arena. If
+ * that is not possible, both stay, and within_wrong says why. */
+void within_apply(struct kvs_arena *arena, const char **table, struct kvs_slice *partition_key);
+const char *within_wrong(const char *table); /* NULL if it is a plain name */
+/* The table of the map, for a name that may come from kvs_within. */
+const struct table *within_table(const struct map *m, const char *table);
 
 #endif

@@ -200,15 +200,18 @@ static int add_steps(struct record *rec, struct commit *m, const struct kvs_step
                      size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        int rc = op_check(rec, steps[i].table, &steps[i].op);
+        struct kvs_step step = steps[i];
+        int rc;
 
+        within_apply(&rec->arena, &step.table, &step.op.partition_key);
+        rc = op_check(rec, step.table, &step.op);
         if (rc != 0) {
             rec->r.has_operation = m->is_write = 1; /* so that it has a fate */
             rec->r.operation = (uint32_t)i;
             record_fail(rec, rc, "operation %zu: %s", i, rec->r.detail);
             return rc;
         }
-        commit_add(m, steps[i].table, &steps[i].op);
+        commit_add(m, step.table, &step.op);
     }
     return 0;
 }

@@ -103,11 +103,12 @@ static struct kvs_result *change(struct kvs_client *c, const char *table, json_t
 /* Queries the index once. */
 static struct kvs_result *probe(struct kvs_client *c, const char *table, const char *name)
 {
-    const struct kvs_query query = {.index = name, .without_values = 1, .page_items = 1};
+    const struct page_ask ask = {.table = table,
+                                 .query = {.index = name, .without_values = 1, .page_items = 1}};
     struct waiter w = {NULL};
     struct kvs_result *r;
     struct call *call;
-    int rc = page_start(c, table, &query, NULL, PAGE_ITEMS, waiter_done, &w, &call);
+    int rc = page_start(c, &ask, waiter_done, &w, &call);
 
     if (rc == 0) {
         call->final_problem = "index_building";

@@ -121,6 +121,7 @@ static void item_path(struct call *call, const struct kvs_op *op)
     if (op->kind == KVS_OP_GET && (op->flags & OP_ENVELOPE) != 0) {
         query_bytes(&b, "format", kvs_slice_str("envelope"));
     }
+    query_bytes(&b, "upsert", kvs_slice_str((op->flags & KVS_OP_UPSERT) != 0 ? "true" : NULL));
     query_bytes(&b, "where", kvs_slice_str(where_of(op->clauses)));
     query_bytes(&b, "select", kvs_slice_str(select_of(op->clauses)));
     call->path = record_text(call->record, kvs_buf_slice(&b));
@@ -275,6 +276,9 @@ static const char *wrong_with(const char *table, const struct kvs_op *op)
 {
     const char *const texts[] = {op->content_type, op->if_version, op->idempotency_key};
 
+    if (within_wrong(table) != NULL) {
+        return within_wrong(table);
+    }
     if (table == NULL || *table == '\0' || strlen(table) > KVS_TABLE_NAME_SIZE_MAX) {
         return "the name of a table must have 1 to 64 characters";
     }
@@ -303,6 +307,9 @@ static const char *wrong_with(const char *table, const struct kvs_op *op)
     }
     if ((op->flags & KVS_OP_IF_PRESENT) != 0 && op->kind != KVS_OP_CHECK) {
         return "only a check can have the condition that the item is present";
+    }
+    if ((op->flags & KVS_OP_UPSERT) != 0 && op->kind != KVS_OP_PUT && !op_is_patch(op)) {
+        return "only a put or a patch can be an upsert";
     }
     if ((op->flags & OP_ENVELOPE) != 0 && op->kind == KVS_OP_GET &&
         (op->if_version != NULL || (op->flags & KVS_OP_IF_ABSENT) != 0 || op->clauses != NULL)) {
@@ -405,9 +412,10 @@ int clauses_keep(struct record *rec, const struct kvs_clauses **clauses)
     if (copy == NULL || record_keep(rec, &where) != 0 || record_keep(rec, &select) != 0) {
         return 1;
     }
-    *copy = (struct kvs_clauses){.where = where.ptr, .select = select.ptr};
+    *copy = (struct kvs_clauses){
+        .where = where.ptr, .select = select.ptr, .any_of = (*clauses)->any_of};
     *clauses = copy;
-    return 0;
+    return record_keep_list(rec, &copy->any_of);
 }
 
 /* Copies what a request needs of an operation into call->op. */
@@ -451,7 +459,8 @@ static void make_request(struct call *call, const char *table, const struct kvs_
     if (call->no_memory) {
         return;
     }
-    if (op_is_patch(op) || where_of(op->clauses) != NULL || select_of(op->clauses) != NULL) {
+    if (op_is_patch(op) || (op->flags & KVS_OP_UPSERT) != 0 || where_of(op->clauses) != NULL ||
+        select_of(op->clauses) != NULL) {
         call->flags |= CALL_ALONE; /* the messages of a shared connection cannot express these */
     }
     if (op->kind == KVS_OP_GET) {
@@ -479,11 +488,14 @@ static void make_request(struct call *call, const char *table, const struct kvs_
 
 void item_start(struct call *call, const char *table, const struct kvs_op *op)
 {
-    int rc = op_check(call->record, table, op);
+    struct kvs_op placed = *op;
+    int rc;
 
+    within_apply(&call->record->arena, &table, &placed.partition_key);
+    rc = op_check(call->record, table, &placed);
     call->retry.write = op->kind != KVS_OP_GET;
     if (rc == 0) {
-        make_request(call, table, op);
+        make_request(call, table, &placed);
     }
     call_start(call, rc);
 }

@@ -110,6 +110,7 @@ void line_write(struct kvs_buf *b, const char *table, const struct kvs_op *op,
     } else if (op->kind != KVS_OP_GET && op->kind != KVS_OP_DELETE) {
         put_text(b, "ttl", ttl_text(op->ttl_ms, ttl));
     }
+    kvs_buf_append_str(b, (op->flags & KVS_OP_UPSERT) != 0 ? ",\"upsert\":true" : "");
     put_text(b, "if_version", op->if_version);
     put_text(b, "where", where_of(op->clauses));
     put_text(b, "select", select_of(op->clauses));

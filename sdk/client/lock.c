@@ -233,7 +233,7 @@ static struct kvs_result *create_item(struct kvs_lease *l, const struct kvs_op *
 /* Ask after the put: before it, the client may not have a map. */
 static int table_evicts(const struct kvs_lease *l)
 {
-    const struct table *t = map_table(&l->client->map, l->table);
+    const struct table *t = within_table(&l->client->map, l->table);
 
     return t != NULL && t->evicts;
 }

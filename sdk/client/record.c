@@ -110,6 +110,31 @@ int record_keep(struct record *rec, struct kvs_slice *bytes)
     return 0;
 }
 
+int record_keep_list(struct record *rec, const char *const **list)
+{
+    const char **copy;
+    size_t count = 0;
+
+    if (*list == NULL) {
+        return 0;
+    }
+    while ((*list)[count] != NULL) {
+        count++;
+    }
+    copy = kvs_arena_calloc(&rec->arena, (count + 1) * sizeof *copy);
+    if (copy == NULL) {
+        return 1;
+    }
+    for (size_t i = 0; i < count; i++) {
+        copy[i] = kvs_arena_strdup(&rec->arena, kvs_slice_str((*list)[i]));
+        if (copy[i] == NULL) {
+            return 1;
+        }
+    }
+    *list = copy;
+    return 0;
+}
+
 void record_fail(struct record *rec, int code, const char *fmt, ...)
 {
     char text[512];

@@ -83,10 +83,12 @@ static struct entry *entry_add(struct kvs_tx *tx, const char *table, struct kvs_
 /* Checks an operation, and finds or adds its item. Returns NULL if the run has failed. */
 static struct entry *entry_of(struct kvs_tx *tx, const char *table, const struct kvs_op *op)
 {
-    struct kvs_slice partition_key = op->partition_key.ptr != NULL ? op->partition_key : op->key;
+    struct kvs_slice partition_key = op->partition_key;
     const struct kvs_result *why = &tx->memory->r;
     struct entry *e;
 
+    within_apply(&tx->memory->arena, &table, &partition_key);
+    partition_key = partition_key.ptr != NULL ? partition_key : op->key;
     if (tx->error == NULL && op_check(tx->memory, table, op) != 0) {
         (void)fail(tx, result_refusal(why->code, why->problem, why->detail));
     }
@@ -327,7 +329,9 @@ int kvs_tx_write(struct kvs_tx *tx, const char *table, const struct kvs_op *op)
         return fail(tx, result_refusal(KVS_EINVAL, "malformed", "a get needs kvs_tx_get"));
     }
     kept.key = e->key; /* the commit borrows these */
-    kept.partition_key = op->partition_key.ptr == NULL ? op->partition_key : e->partition_key;
+    if (op->partition_key.ptr != NULL || !kvs_slice_eq(e->partition_key, e->key)) {
+        kept.partition_key = e->partition_key;
+    }
     commit_add(&tx->writes, e->table, &kept);
     e->marks |= MARK_WRITTEN;
     if (op->kind == KVS_OP_PUT) {

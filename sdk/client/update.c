@@ -80,7 +80,7 @@ static int kept_indexes(struct record *read, const char *const *index, struct kv
 /* Keeps the deadline of the item, unless the time to live of the table extends it. */
 static void keep_deadline(const struct update *u, const struct kvs_item *old, struct kvs_op *put)
 {
-    const struct table *t = map_table(&u->client->map, u->table);
+    const struct table *t = within_table(&u->client->map, u->table);
     uint64_t table_ttl_ms = t == NULL ? 0 : t->ttl_ms;
 
     if (old->expires_at_ms == 0) {

@@ -16,6 +16,14 @@ if(KVS_CXX AND NOT KVS_SANITIZE)
   set_target_properties(clients_adapter_cxx PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   target_compile_definitions(clients_adapter_cxx PRIVATE ADAPTER_CXX)
   target_link_libraries(clients_adapter_cxx PRIVATE kvs::client kvs-flags jansson pthread stdc++)
+
+  set(object ${CMAKE_CURRENT_BINARY_DIR}/clients_test_cxx.o)
+  add_custom_command(OUTPUT ${object}
+    DEPENDS ${KVS_AREA_DIR}/test_cxx.cc ${include}/kvs/client.h ${include}/kvs/client.hpp
+    COMMAND ${CMAKE_C_COMPILER_LAUNCHER} ${KVS_CXX} -std=c++17 -fPIC -Wall -I${include} -c ${KVS_AREA_DIR}/test_cxx.cc -o ${object})
+  add_executable(clients_test_cxx ${object})
+  set_target_properties(clients_test_cxx PROPERTIES LINKER_LANGUAGE C RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+  target_link_libraries(clients_test_cxx PRIVATE kvs::client kvs-flags stdc++)
 endif()
 
 find_program(JAVAC javac)

@@ -25,6 +25,7 @@ create_table '{"name": "t", "partitions": 4, "max_value_bytes": "4MiB",
 python3 "$here/suite.py" "${suite[@]}" --live "$url" "${adapter[@]}" >"$work/said" 2>&1 ||
     fail "$name: $(grep -v '^ok' "$work/said")"
 case $name in
+    cxx) "$build_dir/tests/clients_test_cxx" >"$work/said" 2>&1 ;;
     python) { python3 "$here/test_python.py" && python3 "$here/test_python_documents.py"; } >"$work/said" 2>&1 ;;
     javascript)
         node --test "$here/test_javascript.mjs" "$here/test_javascript_documents.mjs" >"$work/said" 2>&1

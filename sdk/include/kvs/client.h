@@ -150,7 +150,14 @@ struct kvs_item {
     uint32_t change;          /* enum kvs_change; 0: this is not a change */
     uint32_t partition;       /* for a change */
     uint64_t written_at_ms;   /* for a change; Unix time */
-    uint64_t reserved[2];
+    __extension__ union {
+        /* For kvs_live: id identifies the item. The order of the query is that of `sort`, by strcmp;
+         * it is NULL if the item has left. */
+        __extension__ struct {
+            const char *id, *sort;
+        };
+        uint64_t reserved[2]; /* so that the size is the same on all machines */
+    };
 };
 
 /* The outcome of a write. */
@@ -196,6 +203,7 @@ struct kvs_result {
     const char *reason;
     /* If a transaction has failed because of one operation: 1, and its place, counted from 0. */
     uint32_t has_operation, operation;
+    const char *previous; /* for kvs_page_before; NULL: this page is known to be the first */
 };
 
 /* Codes of all calls, also returned by the blocking ones:
@@ -287,6 +295,8 @@ enum kvs_acks {
 #define KVS_OP_AS_PUT     2u /* kvs_item_update: keep nothing of the item */
 #define KVS_OP_BY_ZERO    4u /* add: if `by` is 0, add 0 */
 #define KVS_OP_IF_PRESENT 8u /* check: only if the item exists */
+/* Merge, patch: a missing item counts as {}, and is created. Put: the filter tests it as {}. */
+#define KVS_OP_UPSERT 16u
 
 /* What an operation or a query does with JSON values. NULL stands for none. */
 struct kvs_clauses {
@@ -296,7 +306,12 @@ struct kvs_clauses {
     const char *where;
     /* For queries, gets and patches: the members to return, such as "$.title,$.author.name". */
     const char *select;
-    uint64_t reserved[4]; /* must be 0 */
+    __extension__ union {
+        /* For queries of an index: values for the member after those of eq, "a", "b", .., NULL. An
+         * item may have any of them. The range or prefix applies to the member after that. */
+        const char *const *any_of;
+        uint64_t reserved[4]; /* must otherwise be 0 */
+    };
 };
 
 #ifndef __cplusplus
@@ -414,6 +429,11 @@ enum kvs_change {
     KVS_CHANGE_EXPIRE = 4,
     KVS_CHANGE_COPY = 5,   /* an item that existed when the watch began, with the cursor "start" */
     KVS_CHANGE_COPIED = 6, /* all existing items were returned; has no key */
+    /* For kvs_live: */
+    KVS_CHANGE_ENTER = 7,  /* the item has become a part of the result */
+    KVS_CHANGE_CHANGE = 8, /* it has changed, and is still a part of it */
+    KVS_CHANGE_LEAVE = 9,  /* it has left the result; has only id, key and partition_key */
+    KVS_CHANGE_READY = 10, /* the result is complete with the changes so far; has no key */
 };
 
 /* Follows the changes of a table, even when servers are replaced. kvs_iter_next returns them as
@@ -421,7 +441,7 @@ enum kvs_change {
  * order. kvs_iter_next waits for the next change without a time limit, or returns NULL after
  * query->timeout_ms if that is set. After an error the next call continues at the same change.
  *
- * query   uses only prefix, without_values, without_json, page_bytes and timeout_ms
+ * query   uses only prefix, partition_key, without_values, without_json, page_bytes and timeout_ms
  * cursor  from kvs_iter_cursor; "start": all items, then their changes; NULL: from now on. With
  *         NULL, kvs_watch blocks until a server has returned the current position, so no later
  *         write is missed. If no server does, the first kvs_iter_next returns the error.
@@ -435,6 +455,15 @@ int kvs_watch(struct kvs_client *c, const char *table, const struct kvs_query *q
  * handled. After the restart, the last few changes may be returned again. Valid until the next
  * call. NULL: not known yet. */
 const char *kvs_iter_cursor(const struct kvs_iter *it);
+
+/* Follows the result of a list or query. kvs_iter_next returns all its items as KVS_CHANGE_ENTER,
+ * and then every difference. KVS_CHANGE_READY follows the first result, even an empty one, and each
+ * group of differences: that is the time to show the result. The iterator waits and survives
+ * failures like that of kvs_watch, and never gets "changes_gone".
+ *
+ * Returns KVS_EINVAL if the query has descending, read or page_items. */
+int kvs_live(struct kvs_client *c, const char *table, const struct kvs_query *query,
+             struct kvs_iter **ret_iter) KVS_MUST_CHECK;
 
 /* ---- locks ----------------------------------------------------------------------------------- */
 
@@ -597,6 +626,18 @@ const struct kvs_result *kvs_tx_error(const struct kvs_tx *tx);
  * result is "", which every call refuses with KVS_EINVAL. size must not be 0. */
 const char *kvs_where(char *buf, size_t size, const char *format, ...) KVS_PRINTF(3, 4);
 
+#define KVS_WITHIN_SIZE (KVS_TABLE_NAME_SIZE_MAX + 3 * KVS_KEY_SIZE_MAX + 2) /* always enough */
+
+/* Writes into buf[size] a text that stands for a table with one partition key, and returns buf:
+ *
+ *   const char *desk = kvs_within(buf, sizeof buf, "desk", kvs_slice_str("org7"));
+ *   kvs_item_get(c, desk, kvs_slice_str("t1"), &r);
+ *
+ * All calls for items accept it as their table, including batches, transactions, locks and watches.
+ * They refuse another partition key with KVS_EINVAL. If the key is empty or the text does not fit,
+ * the result is "", which names no table. size must not be 0. */
+const char *kvs_within(char *buf, size_t size, const char *table, struct kvs_slice partition_key);
+
 /* Adds to the number at `path`, a JSON Pointer such as "/seats". A missing member counts as 0. `op`
  * is used as for KVS_OP_PATCH, without its kind and value. To get the sum, give it a `select`. */
 int kvs_item_increment(struct kvs_client *c, const char *table, const struct kvs_op *op,
@@ -609,6 +650,16 @@ int kvs_item_increment(struct kvs_client *c, const char *table, const struct kvs
  * same, except for page_items and select. */
 int kvs_page_run(struct kvs_client *c, const char *table, const struct kvs_query *query,
                  const char *cursor, struct kvs_result **ret_result);
+/* Like kvs_page_run, but reads the page before the one that had this `previous`. Only the first page
+ * of the range has fewer items. */
+int kvs_page_before(struct kvs_client *c, const char *table, const struct kvs_query *query,
+                    const char *previous, struct kvs_result **ret_result);
+/* Reads the statistics of one part of a query. result->body is the JSON of the API, with `groups`.
+ * Repeat the call with result->next as the cursor until that is NULL, and add the groups up.
+ * `of` and group_by each have up to four paths, such as "$.total,$.tax", or are NULL. */
+int kvs_stats_run(struct kvs_client *c, const char *table, const struct kvs_query *query,
+                  const char *of, const char *group_by, const char *cursor,
+                  struct kvs_result **ret_result);
 /* Counts the items of a query; with a partition_key, only those with that key. The servers visit
  * each of them, so the time grows with the range. This is not a snapshot. */
 int kvs_count_run(struct kvs_client *c, const char *table, const struct kvs_query *query,

@@ -108,14 +108,16 @@ class error : public std::runtime_error
 struct item {
     std::string key, partition_key, value, content_type, version;
     std::optional<std::chrono::system_clock::time_point> expires_at;
-    kvs_change change = {}; // for table::watch: what happened to the item
+    kvs_change change = {};         // for table::watch and table::live: what happened to the item
+    std::string id = {}, sort = {}; // for table::live; see kvs_item
 };
 
 inline const char *name_of(kvs_change change)
 {
-    static const char *const NAMES[] = {"", "put", "touch", "delete", "expire", "copy", "copied"};
+    static const char *const NAMES[] = {"",       "put",   "touch",  "delete", "expire", "copy",
+                                        "copied", "enter", "change", "leave",  "ready"};
 
-    return change <= KVS_CHANGE_COPIED ? NAMES[change] : "unknown";
+    return change <= KVS_CHANGE_READY ? NAMES[change] : "unknown";
 }
 
 // As a ttl: the item never expires, even if its table has a ttl.
@@ -137,6 +139,7 @@ struct options {
     std::string where = {};  // write only if the JSON value matches this filter; see kvs::where
     std::string select = {}; // get and patch return only these members: "$.title,$.author.name"
     bool if_present = false; // a check holds only if the item exists
+    bool upsert = false;     // a patch creates a missing item; see KVS_OP_UPSERT
 };
 
 // A string, number, bool or nullptr as a JSON literal.
@@ -229,12 +232,15 @@ struct range {
     bool descending = false;
     std::string where = {}, select = {}; // as in options
     std::string partition_key = {};      // only the items with this one
+    // Values for the member after those of eq. An item may have any of them.
+    std::optional<std::vector<std::string>> any_of = {};
 };
 
 // One page of a range.
 struct page {
     std::vector<item> items;
-    std::string next; // the cursor of the next page; empty if this is the last one
+    std::string next;          // the cursor of the next page; empty if this is the last one
+    std::string previous = {}; // for table::page_before; empty if this is known to be the first
 };
 
 // The partition key of a call that has asked for one, on a table that may be within another.
@@ -297,6 +303,7 @@ class operation
         op_.timeout_ms = static_cast<std::uint64_t>(o_.timeout.count());
         op_.flags = (o_.if_absent ? KVS_OP_IF_ABSENT : 0) | (o_.as_put ? KVS_OP_AS_PUT : 0);
         op_.flags |= o_.if_present ? KVS_OP_IF_PRESENT : 0;
+        op_.flags |= o_.upsert ? KVS_OP_UPSERT : 0;
         op_.flags |= op_.kind == KVS_OP_ADD ? KVS_OP_BY_ZERO : 0;
         clauses_.where = given(o_.where);
         clauses_.select = given(o_.select);
@@ -322,6 +329,8 @@ inline item item_of(const kvs_item &i)
              text(i.content_type), text(i.version),       {}};
 
     out.change = static_cast<kvs_change>(i.change);
+    out.id = text(i.id);
+    out.sort = text(i.sort);
     if (i.expires_at_ms != 0) {
         out.expires_at = clock::time_point(milliseconds(std::min(i.expires_at_ms, last)));
     }
@@ -382,7 +391,7 @@ class items
         item now_;
     };
 
-    // May be called only once, except for the items of table::watch: there, another call continues
+    // May be called only once, except for the items of watch and live: there, another call continues
     // after the last change.
     iterator begin()
     {
@@ -650,20 +659,12 @@ class table
     // must have had the same range, apart from `select`.
     kvs::page page(const range &r, std::uint32_t limit = 100, const std::string &cursor = {}) const
     {
-        const result got = checked(with_query(r, [&](kvs_query q) {
-            kvs_result *raw;
-
-            q.page_items = limit;
-            q.without_json = 1;
-            (void)kvs_page_run(c_, name_.c_str(), &q, cursor.c_str(), &raw);
-            return result(raw);
-        }));
-        kvs::page out{{}, text(got->next)};
-
-        for (std::size_t i = 0; i < got->item_count; i++) {
-            out.items.push_back(item_of(got->items[i]));
-        }
-        return out;
+        return page_by(kvs_page_run, r, limit, cursor);
+    }
+    // Returns the page before the one that had this `previous`.
+    kvs::page page_before(const range &r, std::uint32_t limit, const std::string &previous) const
+    {
+        return page_by(kvs_page_before, r, limit, previous);
     }
     // The servers visit each item, so the time grows with the range. This is not a snapshot.
     std::uint64_t count(const range &r = {}) const
@@ -706,10 +707,7 @@ class table
         kvs_query q{};
         kvs_iter *it;
 
-        if (!within_.empty()) {
-            throw error(KVS_EINVAL,
-                        "a watch follows all partition keys: call it on the table itself");
-        }
+        q.partition_key = within_.empty() ? bytes{} : slice(within_);
         q.prefix = prefix.empty() ? bytes{} : slice(prefix);
         q.timeout_ms = static_cast<std::uint64_t>(timeout.count());
         q.without_json = 1;
@@ -719,6 +717,23 @@ class table
             throw error(rc, "out of memory");
         }
         return items(it);
+    }
+
+    // Returns the items of a range, and then every difference; see kvs_live. The timeout is as for
+    // watch.
+    items live(const range &r = {}, std::chrono::milliseconds timeout = {}) const
+    {
+        return with_query(r, [&](kvs_query q) {
+            kvs_iter *it;
+
+            q.timeout_ms = static_cast<std::uint64_t>(timeout.count());
+            if (int rc = kvs_live(c_, name_.c_str(), &q, &it); rc != 0) {
+                throw error(rc, rc == KVS_EINVAL
+                                    ? "a live query has no order: sort its items by `sort`"
+                                    : "out of memory");
+            }
+            return items(it);
+        });
     }
 
     // Takes a lock, an item that exists as long as the lock is held. While another client holds it,
@@ -747,23 +762,50 @@ class table
   private:
     friend class step;
 
+    kvs::page page_by(decltype(kvs_page_run) *read, const range &r, std::uint32_t limit,
+                      const std::string &cursor) const
+    {
+        const result got = checked(with_query(r, [&](kvs_query q) {
+            kvs_result *raw;
+
+            q.page_items = limit;
+            q.without_json = 1;
+            (void)read(c_, name_.c_str(), &q, cursor.c_str(), &raw);
+            return result(raw);
+        }));
+        kvs::page out{{}, text(got->next), text(got->previous)};
+
+        for (std::size_t i = 0; i < got->item_count; i++) {
+            out.items.push_back(item_of(got->items[i]));
+        }
+        return out;
+    }
+    // The result points into `values`, and ends with nullptr.
+    static std::vector<const char *> list_of(const std::vector<std::string> &values)
+    {
+        std::vector<const char *> list;
+
+        for (const std::string &value : values) {
+            if (value.find('\0') != value.npos) {
+                throw error(KVS_EINVAL, "a value of eq or any_of contains a NUL");
+            }
+            list.push_back(value.c_str());
+        }
+        list.push_back(nullptr);
+        return list;
+    }
     // Calls `use` with the query for a range.
     template <typename Use>
     auto with_query(const range &r, Use use) const -> decltype(use(kvs_query{}))
     {
         const auto given = [](const std::string &s) { return s.empty() ? nullptr : s.c_str(); };
         const std::string apart = partition_key_within(within_, r.partition_key);
-        std::vector<const char *> eq;
+        const std::vector<const char *> eq = list_of(r.eq);
+        const std::vector<const char *> any_of = r.any_of ? list_of(*r.any_of) : decltype(eq){};
         kvs_clauses clauses{};
         kvs_query q{};
 
-        for (const std::string &value : r.eq) {
-            if (value.find('\0') != value.npos) {
-                throw error(KVS_EINVAL, "a value of eq contains a NUL");
-            }
-            eq.push_back(value.c_str());
-        }
-        eq.push_back(nullptr);
+        clauses.any_of = r.any_of ? any_of.data() : nullptr;
         clauses.where = given(r.where);
         clauses.select = given(r.select);
         q.clauses = &clauses;

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # Tests of libkvs-client with real servers.
-kvs_programs(test_client_live client_writer LINK kvs::client cmocka)
+kvs_programs(test_client_live test_client_documents client_writer LINK kvs::client cmocka)
 foreach(test test_client_mock test_client_calls test_client_pages test_client_shared)
   kvs_test(NAME ${test} LABEL integration TIMEOUT 120 LINK kvs::client PkgConfig::NGHTTP2
     SOURCES ${KVS_AREA_DIR}/${test}.c ${KVS_AREA_DIR}/client_mock.c ${KVS_AREA_DIR}/client_mock_grpc.c)

@@ -46,6 +46,7 @@ create_table '{"name": "news", "partitions": 1}'
 put news a 1
 put news b 2
 example $'copy a\ncopy b\ncopied ' follow news 3
+"$build_dir/tests/test_client_documents" "$url" 2>&1 || fail "test_client_documents"
 server_stop
 
 pki_mutual "$work" transport.rest
