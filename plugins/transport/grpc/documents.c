@@ -34,9 +34,11 @@ static int has_foreign_bound(struct kvs_request *req, const Kvs__V1__PageRequest
                    "'from_value' and 'to_value'");
         return 1;
     }
-    if (!has_index && (page->n_eq > 0 || page->from_value.len > 0 || page->to_value.len > 0)) {
+    if (!has_index &&
+        (page->n_eq + page->n_any_of > 0 || page->from_value.len > 0 || page->to_value.len > 0)) {
         kvs_refuse(req, 400, "malformed",
-                   "'eq', 'from_value' and 'to_value' need 'index'. To bound the keys, use 'start' "
+                   "'eq', 'any_of', 'from_value' and 'to_value' need 'index'. To bound the keys, "
+                   "use 'start' "
                    "and 'end'");
         return 1;
     }
@@ -94,6 +96,13 @@ void documents_page_serve(struct stream *st)
         return;
     }
     request_make(st, page->index[0] == '\0' ? "items.list" : "items.query");
+}
+
+void documents_live_serve(struct stream *st)
+{
+    if (unpacked(st) != NULL) {
+        request_make(st, st->rpc->method);
+    }
 }
 
 void documents_read_serve(struct stream *st)

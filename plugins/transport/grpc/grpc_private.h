@@ -514,6 +514,7 @@ param_fn field_param, page_param, watch_param, changes_param;
 /* ---- documents.c ----------------------------------------------------------------------------- */
 
 void documents_page_serve(struct stream *st);
+void documents_live_serve(struct stream *st);
 void documents_read_serve(struct stream *st);
 void documents_write_serve(struct stream *st);
 void transactions_commit_serve(struct stream *st);

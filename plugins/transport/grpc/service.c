@@ -8,7 +8,7 @@
  * come from the body, which is either JSON or the bytes of a value.
  *
  * List and Query read one page after the other, each when the client has read the previous one
- * completely. Changes does the same, but its pages wait for changes. Watch waits for the next
+ * completely. Changes and Live do the same, but their pages wait for changes. Watch waits for the next
  * version of the map. */
 #include <ctype.h>
 #include <inttypes.h>
@@ -39,7 +39,7 @@ static const struct alias {
     {"If-Match", "if_version", HOW_TAG},      {"If-None-Match", "if_not_version", HOW_TAG},
     {"If-None-Match", "if_absent", HOW_STAR}, {"values", "keys_only", HOW_NOT},
     {"from", "from_value", HOW_SAME},         {"to", "to_value", HOW_SAME},
-    {"KVS-Index", "indexes", HOW_INDEX},
+    {"KVS-Index", "indexes", HOW_INDEX},      {"in", "any_of", HOW_EACH},
 };
 
 /* Converts the name of a parameter to that of its field: "KVS-Served-By" to served_by. */

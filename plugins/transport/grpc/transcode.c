@@ -374,7 +374,7 @@ int message_is_map(const ProtobufCFieldDescriptor *f)
 
 int field_is_json(const ProtobufCFieldDescriptor *f)
 {
-    static const char *const NAMES[] = {"json", "merge", "patch", NULL};
+    static const char *const NAMES[] = {"json", "merge", "patch", "by", NULL};
 
     return f->type == PROTOBUF_C_TYPE_STRING && kvs_word_index(kvs_slice_str(f->name), NAMES) >= 0;
 }

@@ -11,6 +11,7 @@ from client import PATIENCE, problem
 
 S = grpc.StatusCode
 PAGE, READ, WRITE = (f"kvs.v1.Documents/{name}" for name in ("Page", "Read", "Write"))
+LIVE = "kvs.v1.Documents/Live"
 INBOX = dict(
     name="inbox", path="$.assignee,$.status,$.created", type="string,string,number"
 )
@@ -288,3 +289,56 @@ def test_compound_indexes_in_the_other_services(c):
     ]
     found = c.stream("kvs.v1.Items/Query", table="desk", index="inbox", eq=b"u1")
     assert sorted(item.key for item in found) == tickets(assignee="u1")
+
+
+def test_several_values_and_the_previous_page(c):
+    query = dict(table="desk", index="inbox", eq=[b"u0"], any_of=[b"open", b""], limit=4)
+    first = c.unary(PAGE, **query)
+    second = c.unary(PAGE, cursor=first.next, **query)
+    assert [item.key for item in first.items] == [b"t00", b"t02", b"t06", b"t08"]
+    assert c.unary(PAGE, before=second.previous, **query).items == first.items
+    c.fails(PAGE, S.INVALID_ARGUMENT, table="desk", any_of=[b"open"])
+
+
+def test_statistics_and_upserts(c):
+    merge = dict(op="OP_PATCH", key=b"new", merge='{"created":-0.25}')
+    results = write(c, merge, dict(merge, upsert=True)).results
+    assert [r.status for r in results] == [404, 201]
+    page = c.unary(
+        PAGE, table="desk", count=True, stats="$.created,$.none", group_by="$.assignee"
+    )
+    found = {
+        group.by: [group.count] + [(s.count, s.sum, s.min, s.max) for s in group.stats]
+        for group in page.groups
+    }
+    assert found['["u1"]'] == [30, (30, "900", "1", "59"), (0, "0", "", "")]
+    assert found["[null]"][:2] == [1, (1, "-0.25", "-0.25", "-0.25")]
+
+
+def test_a_live_query_continues_after_its_cursor(c):
+    query = dict(table="desk", index="inbox", eq=[b"u0"], any_of=[b"open", b"closed"])
+    held: dict[str, bytes] = {}
+
+    def follow(replies, expected: list[bytes]) -> str:
+        for reply in replies:
+            for change in reply.changes:
+                held.pop(change.id, None)
+                if change.HasField("item"):
+                    held[change.id] = change.item.key
+            if reply.ready and sorted(held.values()) == sorted(expected):
+                return reply.next
+        raise AssertionError("the call has ended")
+
+    mine = tickets(assignee="u0", status="open") + tickets(assignee="u0", status="closed")
+    replies = c.stream(LIVE, **query)
+    follow(replies, mine)
+    write(c, dict(op="OP_DELETE", key=mine[0]))
+    cursor = follow(replies, mine[1:])
+    replies.cancel()
+    write(c, dict(op="OP_PATCH", key=mine[1], merge='{"status":""}'))
+    replies = c.stream(LIVE, after=cursor, **query)
+    follow(replies, mine[2:])
+    replies.cancel()
+    with pytest.raises(grpc.RpcError) as refused:
+        next(c.stream(LIVE, table="desk", eq=[b"u0"]))
+    assert refused.value.code() == S.INVALID_ARGUMENT
