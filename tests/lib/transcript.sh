@@ -2,7 +2,7 @@
 # shellcheck shell=bash disable=SC2154
 #
 # Runs a transcript on a terminal with 80 columns: lines that begin with "$ " are commands, and the following lines
-# are their exact output; "[exit N]" if the status is not 0. Times and measurements are masked, and so are versions,
+# are their exact output; "[exit N]" if the status is not 0. Times, cursors and measurements are masked, and so are versions,
 # which depend on the seed of the table. Progress lines are removed, as on a terminal.
 #
 #   transcript FILE     after . server.sh; in $work, with kvsctl in PATH
@@ -10,7 +10,7 @@
 transcript_mask() {
     sed -E -e 's/\r$//' -e 's/.*\x1b\[K//' -e 's/[0-9]{2}:[0-9]{2}:[0-9]{2}/HH:MM:SS/g' -e 's/, [0-9.]+ s(\.|$)/, N s\1/' \
         -e 's/\(([0-9]+) s\)/(N s)/' -e 's|(http://127.0.0.1:)[0-9]+|\1N|g' -e 's/fetched [0-9.]+ s ago/fetched N s ago/' -e 's/(version +)[0-9]+-[0-9]+/\11-N/g' -e 's/^(  standalone-1  leader     1) +[0-9]+  [0-9.]+$/\1           N  N.N.N/' \
-        -e 's/^(  SERVER        STATE   LEADS  HOLDS ).*/\1../' -e 's/^(  standalone-1  active      6      6 ).*/\1../'
+        -e 's/(add --cursor ).*/\1CURSOR/' -e 's/^(  SERVER        STATE   LEADS  HOLDS ).*/\1../' -e 's/^(  standalone-1  active      6      6 ).*/\1../'
 }
 
 transcript_check() { # COMMAND EXPECTED

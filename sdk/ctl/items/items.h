@@ -13,8 +13,15 @@
 #define OPTION_SELECT                                                                              \
     "select", "PATHS", "only these members, as in '$.title,$.author.name'", OPTION_TEXT
 
-/* The options --where and --select; NULL if there is neither. */
+/* The values of a repeatable option, which end with NULL; NULL if there are none. */
+const char *const *values_of(struct ctl *ctl, const char *option);
+/* The options --where, --select and --in; NULL if there is none. */
 const struct kvs_clauses *clauses_of(struct ctl *ctl);
+
+/* Reports the failure of a list or query. r is NULL if memory has run out. */
+enum outcome fail_query(struct ctl *ctl, const struct kvs_query *q, const struct kvs_result *r);
+enum outcome stats_run(struct ctl *ctl, const struct kvs_query *q); /* --stats and --group-by */
+enum outcome live_run(struct ctl *ctl, const struct kvs_query *q);  /* --live */
 
 /* Has the user confirm a deletion with the name of the table, the first word of the command. The
  * message is "deletes `what` on CLUSTER `more`". Returns DONE, or MISUSED after printing why. */

@@ -6,6 +6,57 @@
 #define SHOWN_MAX 100u /* lines shown to people, unless --all is given */
 #define CHUNK     1000u
 
+/* The items of a list. With --limit or --cursor, it reads one page at a time, so that the last page
+ * ends at the limit. Otherwise an iterator reads ahead. */
+struct listing {
+    struct ctl *ctl;
+    struct kvs_query query;
+    struct kvs_iter *it;     /* or NULL */
+    struct kvs_result *page; /* without an iterator: the last one, or NULL */
+    size_t at;               /* in its items */
+    uint64_t left;           /* items until the limit */
+};
+
+static void page_done(void *arg, struct kvs_result *take_result)
+{
+    ((struct listing *)arg)->page = take_result;
+}
+
+static int page_read(struct listing *l)
+{
+    struct kvs_result *before = l->page;
+    const char *cursor = before != NULL ? before->next : option_text(l->ctl, "cursor");
+
+    l->query.page_items = (uint32_t)(l->left < CHUNK ? l->left : CHUNK);
+    l->page = NULL;
+    l->at = 0;
+    need_memory(kvs_page_start(l->ctl->client, l->ctl->line.words[0], &l->query,
+                               cursor != NULL && *cursor == '\0' ? NULL : cursor, page_done,
+                               l) == 0);
+    kvs_result_free(before);
+    while (l->page == NULL) {
+        (void)kvs_client_wait(l->ctl->client, -1);
+    }
+    return l->page->code;
+}
+
+/* Like kvs_iter_next. */
+static int listing_next(struct listing *l, const struct kvs_item **ret_item)
+{
+    int rc = 0;
+
+    if (l->it != NULL) {
+        return kvs_iter_next(l->it, ret_item);
+    }
+    while (rc == 0 &&
+           (l->page == NULL || (l->at == l->page->item_count && l->page->next != NULL))) {
+        rc = page_read(l);
+    }
+    *ret_item = rc == 0 && l->at < l->page->item_count ? &l->page->items[l->at++] : NULL;
+    l->left -= *ret_item != NULL;
+    return rc;
+}
+
 /* Shortens a value to one line. */
 static const char *glance(struct ctl *ctl, struct kvs_slice value)
 {
@@ -38,7 +89,7 @@ static void put_item(const struct ctl *ctl, const struct kvs_item *item, struct 
 }
 
 /* Prints all items, one per line. */
-static int list_for_programs(const struct ctl *ctl, struct kvs_iter *it, uint64_t limit)
+static int list_for_programs(const struct ctl *ctl, struct listing *l, uint64_t limit)
 {
     const struct kvs_item *item;
     struct kvs_buf line;
@@ -46,8 +97,8 @@ static int list_for_programs(const struct ctl *ctl, struct kvs_iter *it, uint64_
     int rc = 0;
 
     kvs_buf_init(&line, &ctl_heap, &ctl_memory);
-    while ((limit == 0 || count++ < limit) && (rc = kvs_iter_next(it, &item)) == 0 &&
-           item != NULL && !ferror(stdout)) {
+    while ((limit == 0 || count++ < limit) && (rc = listing_next(l, &item)) == 0 && item != NULL &&
+           !ferror(stdout)) {
         put_item(ctl, item, &line);
     }
     kvs_buf_fini(&line);
@@ -78,7 +129,7 @@ static void say_head(struct ctl *ctl, size_t count, int more)
 
 /* Prints a table with the first SHOWN_MAX items, or with as many as --limit or --all ask for. Long
  * tables are printed in parts, so that the first items appear immediately. */
-static int list_for_people(struct ctl *ctl, struct kvs_iter *it, uint64_t limit)
+static int list_for_people(struct ctl *ctl, struct listing *l, uint64_t limit)
 {
     int all = option_set(ctl, "all"), rc = 0;
     uint64_t most = all || limit != 0 ? CHUNK : SHOWN_MAX, count = 0;
@@ -86,7 +137,7 @@ static int list_for_people(struct ctl *ctl, struct kvs_iter *it, uint64_t limit)
     struct table t;
 
     table_begin(&t, ctl, "KEY|EXPIRES|>SIZE|VALUE");
-    while ((limit == 0 || count < limit) && (rc = kvs_iter_next(it, &item)) == 0 && item != NULL) {
+    while ((limit == 0 || count < limit) && (rc = listing_next(l, &item)) == 0 && item != NULL) {
         if (count == most && !all && limit == 0) {
             break;
         }
@@ -132,8 +183,7 @@ static enum outcome no_index(struct ctl *ctl, const char *table, const char *ind
                   quoted(ctl, index), quoted(ctl, index));
 }
 
-static enum outcome fail_query(struct ctl *ctl, const struct kvs_query *q,
-                               const struct kvs_result *r)
+enum outcome fail_query(struct ctl *ctl, const struct kvs_query *q, const struct kvs_result *r)
 {
     need_memory(r != NULL);
     if (strcmp(r->problem, "index_not_found") == 0) {
@@ -162,32 +212,63 @@ static enum outcome count_run(struct ctl *ctl, const struct kvs_query *q)
     return how;
 }
 
+static enum outcome items_run(struct ctl *ctl, const struct kvs_query *q)
+{
+    uint64_t limit = option_number(ctl, "limit", 0);
+    struct listing l = {.ctl = ctl, .query = *q, .left = limit == 0 ? UINT64_MAX : limit};
+    enum outcome how = DONE;
+
+    if (limit == 0 && !option_set(ctl, "cursor")) {
+        l.query.page_items = for_people(ctl) && !option_set(ctl, "all") ? SHOWN_MAX + 1 : 0;
+        need_memory(kvs_iter_begin(ctl->client, ctl->line.words[0], &l.query, &l.it) == 0);
+    }
+    if ((for_people(ctl) ? list_for_people(ctl, &l, limit) : list_for_programs(ctl, &l, limit)) !=
+        0) {
+        how = fail_query(ctl, q, l.it != NULL ? kvs_iter_result(l.it) : l.page);
+    } else if (l.left == 0 && l.page != NULL && l.page->next != NULL && !ctl->quiet) {
+        (void)fflush(stdout); /* a failure is reported at the end */
+        (void)fprintf(stderr, "More may follow. To continue, add --cursor %s\n",
+                      shown(ctl, l.page->next));
+    }
+    kvs_iter_end(l.it);
+    kvs_result_free(l.page);
+    return how;
+}
+
+/* Returns MISUSED after printing the reason if two options contradict each other. */
+static enum outcome check_pairs(struct ctl *ctl)
+{
+    static const char *const PAIRS[][2] = {
+        {"count", "cursor"},    {"stats", "cursor"},   {"stats", "limit"},     {"stats", "select"},
+        {"group-by", "cursor"}, {"group-by", "limit"}, {"group-by", "select"}, {"live", "cursor"},
+        {"live", "limit"},      {"live", "order"},     {"live", "read"},       {"live", "count"},
+        {"live", "stats"},      {"live", "group-by"}};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(PAIRS); i++) {
+        if (option_set(ctl, PAIRS[i][0]) && option_set(ctl, PAIRS[i][1])) {
+            return fail(ctl, MISUSED, "--%s does not go with --%s", PAIRS[i][0], PAIRS[i][1]);
+        }
+    }
+    return DONE;
+}
+
 static enum outcome run(struct ctl *ctl, struct kvs_query *q)
 {
-    const char *table = ctl->line.words[0];
-    uint64_t limit = option_number(ctl, "limit", 0);
-    struct kvs_iter *it;
-    enum outcome how = DONE;
-    int rc;
-
+    if (check_pairs(ctl) != DONE) {
+        return MISUSED;
+    }
     q->read = (uint32_t)option_number(ctl, "read", KVS_READ_COMMITTED);
     q->partition_key = kvs_slice_str(option_text(ctl, "partition-key"));
     q->descending = (uint32_t)option_number(ctl, "order", 0);
     q->clauses = clauses_of(ctl);
+    if (option_set(ctl, "stats") || option_set(ctl, "group-by")) {
+        return stats_run(ctl, q);
+    }
     if (option_set(ctl, "count")) {
         return count_run(ctl, q);
     }
     q->without_values = ctl->output == OUTPUT_NAME && !option_set(ctl, "select");
-    q->page_items = for_people(ctl) && !option_set(ctl, "all")
-                        ? (uint32_t)(limit == 0 || limit > SHOWN_MAX ? SHOWN_MAX + 1 : limit)
-                        : 0;
-    need_memory(kvs_iter_begin(ctl->client, table, q, &it) == 0);
-    rc = for_people(ctl) ? list_for_people(ctl, it, limit) : list_for_programs(ctl, it, limit);
-    if (rc != 0) {
-        how = fail_query(ctl, q, kvs_iter_result(it));
-    }
-    kvs_iter_end(it);
-    return how;
+    return option_set(ctl, "live") ? live_run(ctl, q) : items_run(ctl, q);
 }
 
 static enum outcome list_run(struct ctl *ctl)
@@ -292,31 +373,20 @@ static int index_has_one_member(struct ctl *ctl)
     return index != NULL && strchr(s_of(index, "type"), ',') == NULL;
 }
 
-/* The values of --eq, which end with NULL; NULL if there are none. */
-static const char *const *eq_list_of(struct ctl *ctl)
-{
-    const char **values = kvs_arena_alloc(&ctl->arena, (OPTIONS_MAX + 1) * sizeof *values);
-    size_t n = 0, at = 0;
-
-    while ((values[n] = option_next(ctl, "eq", &at)) != NULL) {
-        n++;
-    }
-    return n == 0 ? NULL : values;
-}
-
 static enum outcome query_run(struct ctl *ctl)
 {
-    static const char *const NOT_FOR_LEFT_OUT[] = {"prefix", "where", "select", "count"};
+    static const char *const NOT_FOR_LEFT_OUT[] = {"prefix", "where", "select",   "count", "in",
+                                                   "cursor", "stats", "group-by", "live"};
     struct kvs_query q = {.index = ctl->line.words[1],
-                          .eq_list = eq_list_of(ctl),
+                          .eq_list = values_of(ctl, "eq"),
                           .prefix = kvs_slice_str(option_text(ctl, "prefix")),
                           .from = kvs_slice_str(option_text(ctl, "from")),
                           .to = kvs_slice_str(option_text(ctl, "to"))};
 
     if (q.eq_list != NULL && q.eq_list[1] != NULL && index_has_one_member(ctl)) {
         return fail(ctl, MISUSED,
-                    "--eq is given twice, but the index '%s' has one member. Query each value "
-                    "separately",
+                    "--eq is given twice, but the index '%s' has one member. For any of several "
+                    "values, use --in",
                     q.index);
     }
     if (!option_set(ctl, "left-out")) {
@@ -333,10 +403,16 @@ static enum outcome query_run(struct ctl *ctl)
     return left_out_choose(ctl);
 }
 
-#define OPTION_ORDER "order", "asc|desc", "desc: largest first", OPTION_CHOICE
-#define OPTION_WHERE "where", "FILTER", "only values that match, as in '@.total > 10'", OPTION_TEXT
-#define OPTION_COUNT "count", NULL, "print only the number of items", OPTION_FLAG
-#define OPTION_LIMIT "limit", "N", "at most this many items", OPTION_NUMBER
+#define OPTION_ORDER  "order", "asc|desc", "desc: largest first", OPTION_CHOICE
+#define OPTION_WHERE  "where", "FILTER", "only values that match, as in '@.total > 10'", OPTION_TEXT
+#define OPTION_COUNT  "count", NULL, "print only the number of items", OPTION_FLAG
+#define OPTION_LIMIT  "limit", "N", "at most this many items", OPTION_NUMBER
+#define OPTION_CURSOR "cursor", "CURSOR", "continue where --limit has ended a list", OPTION_TEXT
+#define OPTION_STATS                                                                               \
+    "stats", "PATHS", "print sum, minimum and maximum, as of '$.total'", OPTION_TEXT
+#define OPTION_GROUP                                                                               \
+    "group-by", "PATHS", "count or sum for each value of these members", OPTION_TEXT
+#define OPTION_LIVE "live", NULL, "print the items, and then every difference", OPTION_FLAG
 #define OPTION_PLACE                                                                               \
     "partition-key", "KEY", "only items written with this partition key", OPTION_TEXT
 
@@ -348,7 +424,11 @@ static const struct option_row LIST_OPTIONS[] = {
     {OPTION_WHERE},
     {OPTION_SELECT},
     {OPTION_COUNT},
+    {OPTION_STATS},
+    {OPTION_GROUP},
+    {OPTION_LIVE},
     {OPTION_LIMIT},
+    {OPTION_CURSOR},
     {OPTION_PLACE},
     {OPTION_READ},
     {OPTION_E},
@@ -359,6 +439,8 @@ static const struct option_row QUERY_OPTIONS[] = {
     {"eq", "VALUE",
      "exactly this value; for a compound index,\nrepeat it for each of the first members",
      OPTION_TEXT},
+    {"in", "VALUE", "any of these values, for the member after\nthose of --eq; repeatable",
+     OPTION_TEXT},
     {"from", "VALUE", "at least this value", OPTION_TEXT},
     {"to", "VALUE", "less than this value", OPTION_TEXT},
     {"prefix", "VALUE", "values that start with this", OPTION_TEXT},
@@ -366,8 +448,12 @@ static const struct option_row QUERY_OPTIONS[] = {
     {OPTION_WHERE},
     {OPTION_SELECT},
     {OPTION_COUNT},
+    {OPTION_STATS},
+    {OPTION_GROUP},
+    {OPTION_LIVE},
     {"left-out", NULL, "the items that it cannot hold, and why", OPTION_FLAG},
     {OPTION_LIMIT},
+    {OPTION_CURSOR},
     {OPTION_PLACE},
     {OPTION_READ},
     {NULL, NULL, NULL, 0},
@@ -377,12 +463,14 @@ const struct command QUERY_COMMANDS[] = {
     {"items", "list", "TABLE", "list items by key", LIST_OPTIONS,
      "kvsctl items list notes --prefix f\n"
      "kvsctl items list notes --prefix f -o json | jq -r .key\n"
-     "kvsctl items list desk --where '@.status == \"open\"' --count",
+     "kvsctl items list desk --where '@.status == \"open\"' --count\n"
+     "kvsctl items list orders --stats '$.total' --group-by '$.status'",
      list_run, 0, "--prefix "},
     {"items", "query", "TABLE INDEX", "find items by a secondary index", QUERY_OPTIONS,
      "kvsctl items query notes color --eq red\n"
      "kvsctl items query products price --from 10 --to 20 --order desc\n"
-     "kvsctl items query desk inbox --eq ann --eq open --select '$.title'",
+     "kvsctl items query desk inbox --eq ann --eq open --select '$.title'\n"
+     "kvsctl items query desk inbox --eq ann --in open --in waiting --live",
      query_run, 0, "--eq "},
     {.noun = NULL},
 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * kvsctl items transact. The server gets the file as it is, and judges it. kvsctl reads it only to
- * name its operations. */
+ * kvsctl items transact, batch. The server gets the file as it is, and judges it. kvsctl reads it
+ * only to name its operations. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/random.h>
@@ -9,6 +9,22 @@
 #include "items/items.h"
 
 #define READ_SIZE 65536u
+
+/* The table of a batch; NULL for a transaction, in which each operation names its own. */
+static const char *batch_table(const struct ctl *ctl)
+{
+    return strcmp(ctl->line.command->verb, "batch") == 0 ? ctl->line.words[0] : NULL;
+}
+
+static const char *noun_of(const struct ctl *ctl)
+{
+    return batch_table(ctl) != NULL ? "batch" : "transaction";
+}
+
+static const char *table_in(const struct ctl *ctl, const json_t *operation)
+{
+    return batch_table(ctl) != NULL ? batch_table(ctl) : s_of(operation, "table");
+}
 
 /* Returns DONE, or another outcome after printing the reason. */
 static enum outcome read_file(struct ctl *ctl, const char *path, struct kvs_buf *b)
@@ -33,7 +49,7 @@ static enum outcome read_file(struct ctl *ctl, const char *path, struct kvs_buf 
         return fail(ctl, MISUSED, "cannot read %s: %s", path, strerror(error));
     }
     if (b->len > KVS_BATCH_BODY_SIZE_MAX) {
-        return fail(ctl, REFUSED, "nothing was changed: a transaction has at most %s",
+        return fail(ctl, REFUSED, "nothing was changed: a %s has at most %s", noun_of(ctl),
                     bytes_text(ctl, KVS_BATCH_BODY_SIZE_MAX));
     }
     return DONE;
@@ -76,6 +92,11 @@ static const char *key_in(const json_t *operation)
     return s_of(operation, has(operation, "key") ? "key" : "key_base64");
 }
 
+static const char *code_in(const json_t *result)
+{
+    return s_of(json_object_get(result, "problem"), "code");
+}
+
 static const char *value_in(struct ctl *ctl, const json_t *result)
 {
     const json_t *o = has(result, "item") ? json_object_get(result, "item") : result;
@@ -93,10 +114,10 @@ static void print_results(struct ctl *ctl, const json_t *operations, const json_
     table_begin(&t, ctl, "OPERATION|TABLE|KEY|RESULT|VERSION|VALUE");
     for (size_t i = 0; i < json_array_size(results); i++) {
         const json_t *operation = json_array_get(operations, i), *r = json_array_get(results, i);
-        const char *code = s_of(json_object_get(r, "problem"), "code");
+        const char *code = code_in(r);
 
         if (for_people(ctl)) {
-            TABLE_ROW(&t, ' ', s_of(operation, "op"), s_of(operation, "table"), key_in(operation),
+            TABLE_ROW(&t, ' ', s_of(operation, "op"), table_in(ctl, operation), key_in(operation),
                       *code == '\0' ? "ok" : code, s_of(r, "version"), value_in(ctl, r));
         } else if (ctl->output == OUTPUT_NAME) {
             (void)puts(shown(ctl, key_in(operation)));
@@ -123,26 +144,79 @@ static enum outcome fail_refused(struct ctl *ctl, const json_t *operations,
     if (!r->has_operation) {
         return fail(ctl, outcome_of(r), "%s%s", lead, r->detail);
     }
-    if (!has(failed, "op") || !has(failed, "table") || *key_in(failed) == '\0') {
+    if (!has(failed, "op") || *table_in(ctl, failed) == '\0' || *key_in(failed) == '\0') {
         return fail(ctl, outcome_of(r), "%soperation %" PRIu32 ", counted from 0: %s", lead,
                     r->operation, r->detail);
     }
     return fail(ctl, outcome_of(r), "%soperation %" PRIu32 " (%s of '%s' in %s): %s", lead,
-                r->operation, s_of(failed, "op"), key_in(failed), s_of(failed, "table"), r->detail);
+                r->operation, s_of(failed, "op"), key_in(failed), table_in(ctl, failed), r->detail);
+}
+
+/* A get or delete that finds no item has not failed. */
+static enum outcome outcome_in(const json_t *operation, const json_t *result)
+{
+    const char *text = exact_text(json_object_get(result, "status")), *op = s_of(operation, "op");
+    uint64_t status;
+
+    if (kvs_u64_parse(kvs_slice_str(text == NULL ? "" : text), &status) != 0) {
+        return REFUSED;
+    }
+    if (status == 404) {
+        return strcmp(op, "get") == 0 || strcmp(op, "delete") == 0 ? DONE : MISSING;
+    }
+    if (json_is_true(json_object_get(json_object_get(result, "problem"), "retryable"))) {
+        return LATER;
+    }
+    return status < 300 ? DONE : status == 412 ? CONDITION : REFUSED;
+}
+
+/* Reports the worst failure among the operations of a batch. In an atomic one, those that have not
+ * caused it have the code "conflict". */
+static enum outcome judge_results(struct ctl *ctl, const json_t *operations, const json_t *results,
+                                  const char *key)
+{
+    size_t failed_count = 0, worst = 0;
+    enum outcome how = DONE;
+
+    for (size_t i = 0; i < json_array_size(results); i++) {
+        enum outcome one = outcome_in(json_array_get(operations, i), json_array_get(results, i));
+
+        failed_count += one != DONE;
+        if (one > how ||
+            (one == how && strcmp(code_in(json_array_get(results, worst)), "conflict") == 0)) {
+            worst = i;
+            how = one;
+        }
+    }
+    if (how == DONE) {
+        return DONE;
+    }
+    (void)fail(ctl, how, "%s: operation %zu, counted from 0: %s",
+               option_set(ctl, "atomic")
+                   ? "the batch has failed"
+                   : textf(ctl, "%zu of %zu failed", failed_count, json_array_size(results)),
+               worst, s_of(json_object_get(json_array_get(results, worst), "problem"), "detail"));
+    if (how == LATER && !option_set(ctl, "read")) {
+        explain(ctl, textf(ctl, "To retry safely, repeat the command with --idempotency-key %s",
+                           quoted(ctl, key)));
+    }
+    return how;
 }
 
 static enum outcome report(struct ctl *ctl, const json_t *operations, struct kvs_result r)
 {
     if (r.code == 0) {
-        print_results(ctl, operations, list_in(ctl, r.body));
-        return DONE;
+        const json_t *results = list_in(ctl, r.body);
+
+        print_results(ctl, operations, results);
+        return batch_table(ctl) != NULL ? judge_results(ctl, operations, results, r.idempotency_key)
+                                        : DONE;
     }
     if (option_set(ctl, "read")) {
         r.fate = KVS_FATE_NONE;
     } else if (r.fate == KVS_FATE_APPLIED) {
-        ctl_warn(ctl,
-                 textf(ctl, "the transaction has taken effect, but its results are missing: %s",
-                       r.detail));
+        ctl_warn(ctl, textf(ctl, "the %s has taken effect, but its results are missing: %s",
+                            noun_of(ctl), r.detail));
         return DONE;
     } else if (option_set(ctl, "idempotency-key") && outcome_of(&r) == LATER) {
         r.fate = KVS_FATE_UNKNOWN; /* an earlier command may have applied it */
@@ -154,12 +228,23 @@ static enum outcome report(struct ctl *ctl, const json_t *operations, struct kvs
     return fail_result(ctl, &r);
 }
 
+static const char *path_for(struct ctl *ctl)
+{
+    const char *read = option_set(ctl, "read") ? "/read" : "";
+
+    if (batch_table(ctl) == NULL) {
+        return textf(ctl, "/v1/transactions%s", read);
+    }
+    return textf(ctl, "/v1/tables/%s/batch%s%s", encoded(ctl, kvs_slice_str(batch_table(ctl))),
+                 read, option_set(ctl, "atomic") ? "?atomic=true" : "");
+}
+
 static enum outcome send_operations(struct ctl *ctl, struct kvs_slice body, const char *key)
 {
     int only_reads = option_set(ctl, "read");
     const char *const headers[] = {textf(ctl, "Idempotency-Key: %s", key), NULL};
     const struct kvs_ask ask = {.verb = "POST",
-                                .path = only_reads ? "/v1/transactions/read" : "/v1/transactions",
+                                .path = path_for(ctl),
                                 .body = body,
                                 .content_type = first_of(body) == '[' ? "application/json"
                                                                       : "application/x-ndjson",
@@ -170,7 +255,7 @@ static enum outcome send_operations(struct ctl *ctl, struct kvs_slice body, cons
     enum outcome how;
 
     keyed.idempotency_key = key;
-    ctl->act = "the transaction took effect";
+    ctl->act = textf(ctl, "the %s took effect", noun_of(ctl));
     how = report(ctl, list_in(ctl, body), keyed);
     kvs_result_free(r);
     return how;
@@ -179,6 +264,7 @@ static enum outcome send_operations(struct ctl *ctl, struct kvs_slice body, cons
 static enum outcome transact_run(struct ctl *ctl)
 {
     const char *key = option_text(ctl, "idempotency-key");
+    size_t place = batch_table(ctl) != NULL ? 1 : 0; /* of the word FILE */
     uint64_t random[2];
     struct kvs_buf body;
     enum outcome how;
@@ -193,7 +279,7 @@ static enum outcome transact_run(struct ctl *ctl)
         key = textf(ctl, "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
     }
     kvs_buf_init(&body, &ctl_heap, &ctl_memory);
-    how = read_file(ctl, ctl->line.words[0], &body);
+    how = read_file(ctl, place < ctl->line.word_count ? ctl->line.words[place] : "-", &body);
     if (how == DONE && first_of(kvs_buf_slice(&body)) == '\0') {
         how = fail(ctl, MISUSED, "there are no operations. Give a JSON array, or one on each line");
     }
@@ -211,7 +297,18 @@ static const struct option_row TRANSACT_OPTIONS[] = {
     {NULL, NULL, NULL, 0},
 };
 
+static const struct option_row BATCH_OPTIONS[] = {
+    {"atomic", NULL, "all operations take effect, or none", OPTION_FLAG},
+    {"read", NULL, "only gets; a viewer's token is enough", OPTION_FLAG},
+    {OPTION_IDEMPOTENCY},
+    {NULL, NULL, NULL, 0},
+};
+
 const struct command TRANSACT_COMMANDS[] = {
+    {"items", "batch", "TABLE [FILE]", "run many operations on one table", BATCH_OPTIONS,
+     "kvsctl items batch stock changes.json    # a JSON array, or one operation per line\n"
+     "echo '{\"op\":\"add\",\"key\":\"tea\"}' | kvsctl items batch stock --atomic",
+     transact_run, COMMAND_READS_STDIN, NULL},
     {"items", "transact", "FILE", "run operations on any tables, all or none", TRANSACT_OPTIONS,
      "kvsctl items transact order.json    # a JSON array, or one operation per line\n"
      "echo '{\"op\":\"add\",\"table\":\"stock\",\"key\":\"tea\"}' | kvsctl items transact -\n"

@@ -18,4 +18,5 @@ server_start
 export KVS_ENDPOINTS=$url
 transcript "$source_dir/tests/integration/kvsctl/queries.txt"
 transcript "$source_dir/tests/integration/kvsctl/transact.txt"
+transcript "$source_dir/tests/integration/kvsctl/documents.txt"
 server_stop

@@ -109,3 +109,18 @@ rm whole handled
 watch whole --after start -- sh -c 'cat >>handled'
 await_handled z
 end_watch 130
+
+# A live query prints its result, and then the differences. If its table is replaced, the server starts
+# again, but only what differs is printed.
+: >seen
+kvsctl tables create newer >/dev/null
+kvsctl items put newer y '{"n":1}' >/dev/null
+kvsctl items put orders a '{"n":1}' >/dev/null
+kvsctl items list orders --where '@.n > 0' --live >seen 2>said &
+watcher=$!
+await 'enter a, ready '
+kvsctl items patch orders a '{"n":2}' >/dev/null
+await 'enter a, ready , change a, ready '
+kvsctl tables rename newer orders --keep-as older >/dev/null
+await 'enter a, ready , change a, ready , enter y, leave a, ready '
+end_watch 130
