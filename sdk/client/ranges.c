@@ -46,8 +46,8 @@ static struct record *record_of(struct kvs_result *r)
     return (struct record *)(void *)r;
 }
 
-/* Gives the page that was read last the items of all, and the cursor that leads back from the first.
- * `earlier` is the list of the others, beginning with the latest. count is the number of all items. */
+/* Gives the page that was read last the items of all, and the cursor that leads back from the
+ * first. `earlier` lists the others, beginning with the latest. All have `count` items together. */
 static int join(struct record *last, const struct record *earlier, size_t count, int is_backwards)
 {
     struct kvs_item *items = kvs_arena_alloc(&last->arena, (count + 1) * sizeof *items);

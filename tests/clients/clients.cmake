@@ -58,7 +58,10 @@ foreach(script sessions jest)
   add_test(NAME clients_${script}
     COMMAND bash ${KVS_AREA_DIR}/hosts/${script}.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 endforeach()
+list(APPEND long_tests clients_followers)
+add_test(NAME clients_followers
+  COMMAND bash ${KVS_AREA_DIR}/followers/run.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 set_tests_properties(${long_tests} PROPERTIES LABELS "integration;long" TIMEOUT 300 SKIP_RETURN_CODE 77)
 set_tests_properties(${tests} PROPERTIES LABELS integration TIMEOUT 300 SKIP_RETURN_CODE 77
   ENVIRONMENT "CMAKE=${CMAKE_COMMAND}")
-set_tests_properties(clients_restart PROPERTIES RESOURCE_LOCK cluster)
+set_tests_properties(clients_restart clients_followers PROPERTIES RESOURCE_LOCK cluster)

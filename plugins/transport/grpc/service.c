@@ -8,8 +8,8 @@
  * come from the body, which is either JSON or the bytes of a value.
  *
  * List and Query read one page after the other, each when the client has read the previous one
- * completely. Changes and Live do the same, but their pages wait for changes. Watch waits for the next
- * version of the map. */
+ * completely. Changes and Live do the same, but their pages wait for changes. Watch waits for the
+ * next version of the map. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -151,8 +151,8 @@ struct kvs_item {
     uint32_t partition;       /* for a change */
     uint64_t written_at_ms;   /* for a change; Unix time */
     __extension__ union {
-        /* For kvs_live: id identifies the item. The order of the query is that of `sort`, by strcmp;
-         * it is NULL if the item has left. */
+        /* For kvs_live: id identifies the item. The order of the query is that of `sort`, by
+         * strcmp; it is NULL if the item has left. */
         __extension__ struct {
             const char *id, *sort;
         };
@@ -650,8 +650,8 @@ int kvs_item_increment(struct kvs_client *c, const char *table, const struct kvs
  * same, except for page_items and select. */
 int kvs_page_run(struct kvs_client *c, const char *table, const struct kvs_query *query,
                  const char *cursor, struct kvs_result **ret_result);
-/* Like kvs_page_run, but reads the page before the one that had this `previous`. Only the first page
- * of the range has fewer items. */
+/* Like kvs_page_run, but reads the page before the one that had this `previous`. Only the first
+ * page of the range has fewer items. */
 int kvs_page_before(struct kvs_client *c, const char *table, const struct kvs_query *query,
                     const char *previous, struct kvs_result **ret_result);
 /* Reads the statistics of one part of a query. result->body is the JSON of the API, with `groups`.
