@@ -292,7 +292,9 @@ def test_compound_indexes_in_the_other_services(c):
 
 
 def test_several_values_and_the_previous_page(c):
-    query = dict(table="desk", index="inbox", eq=[b"u0"], any_of=[b"open", b""], limit=4)
+    query = dict(
+        table="desk", index="inbox", eq=[b"u0"], any_of=[b"open", b""], limit=4
+    )
     first = c.unary(PAGE, **query)
     second = c.unary(PAGE, cursor=first.next, **query)
     assert [item.key for item in first.items] == [b"t00", b"t02", b"t06", b"t08"]
@@ -329,7 +331,9 @@ def test_a_live_query_continues_after_its_cursor(c):
                 return reply.next
         raise AssertionError("the call has ended")
 
-    mine = tickets(assignee="u0", status="open") + tickets(assignee="u0", status="closed")
+    mine = tickets(assignee="u0", status="open") + tickets(
+        assignee="u0", status="closed"
+    )
     replies = c.stream(LIVE, **query)
     follow(replies, mine)
     write(c, dict(op="OP_DELETE", key=mine[0]))
