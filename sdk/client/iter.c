@@ -273,17 +273,27 @@ const struct kvs_result *kvs_iter_result(const struct kvs_iter *it)
 
 /* ---- changes --------------------------------------------------------------------------------- */
 
+/* Whether the query has members that only pages of items can obey. */
+static int has_paging(const struct kvs_query *q)
+{
+    return q->descending || q->read != 0 || q->page_items != 0;
+}
+
+/* Whether it selects items by more than a prefix and a partition key. */
+static int has_range(const struct kvs_query *q)
+{
+    return q->start.ptr != NULL || q->end.ptr != NULL || q->index != NULL || q->eq.ptr != NULL ||
+           q->eq_list != NULL || q->from.ptr != NULL || q->to.ptr != NULL || q->exact ||
+           q->clauses != NULL;
+}
+
 int kvs_watch(struct kvs_client *c, const char *table, const struct kvs_query *query,
               const char *cursor, struct kvs_iter **ret_iter)
 {
-    struct kvs_query taken = query == NULL ? (struct kvs_query){.index = NULL} : *query;
     struct kvs_iter *it;
     int rc;
 
-    taken.prefix = taken.partition_key = kvs_slice(NULL, 0);
-    taken.without_values = taken.without_json = 0;
-    taken.page_bytes = taken.timeout_ms = 0;
-    if (memcmp(&taken, &(struct kvs_query){.index = NULL}, sizeof taken) != 0) {
+    if (query != NULL && (has_paging(query) || has_range(query))) {
         return KVS_EINVAL;
     }
     rc = kvs_iter_begin(c, table, query, &it);
@@ -309,7 +319,7 @@ int kvs_live(struct kvs_client *c, const char *table, const struct kvs_query *qu
     struct kvs_iter *it;
     int rc;
 
-    if (query != NULL && (query->descending || query->read != 0 || query->page_items != 0)) {
+    if (query != NULL && has_paging(query)) {
         return KVS_EINVAL;
     }
     rc = kvs_iter_begin(c, table, query, &it);

@@ -224,7 +224,7 @@ static const char *unescape(const char *p, const char *close, int is_document, c
             if (used == 0) {
                 return p;
             }
-            if (to != NULL && n + len <= size) {
+            if (n < size && len <= size - n) {
                 memcpy(to + n, decoded, len);
             }
             n += len;

@@ -264,7 +264,8 @@ static enum outcome send_operations(struct ctl *ctl, struct kvs_slice body, cons
 static enum outcome transact_run(struct ctl *ctl)
 {
     const char *key = option_text(ctl, "idempotency-key");
-    size_t place = batch_table(ctl) != NULL ? 1 : 0; /* of the word FILE */
+    const struct line *line = &ctl->line;
+    int has_file = line->word_count > 1 || batch_table(ctl) == NULL;
     uint64_t random[2];
     struct kvs_buf body;
     enum outcome how;
@@ -279,7 +280,7 @@ static enum outcome transact_run(struct ctl *ctl)
         key = textf(ctl, "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
     }
     kvs_buf_init(&body, &ctl_heap, &ctl_memory);
-    how = read_file(ctl, place < ctl->line.word_count ? ctl->line.words[place] : "-", &body);
+    how = read_file(ctl, has_file ? line->words[line->word_count - 1] : "-", &body);
     if (how == DONE && first_of(kvs_buf_slice(&body)) == '\0') {
         how = fail(ctl, MISUSED, "there are no operations. Give a JSON array, or one on each line");
     }
