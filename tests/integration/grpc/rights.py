@@ -14,7 +14,7 @@ target, descriptors, root, *limited = sys.argv[1:]
 c = Client(target, descriptors)
 ROLES = ['none', 'viewer', 'writer', 'operator', 'admin', 'peer']
 NEEDS = {'kvs.v1.' + method: role for role, methods in {
-    'viewer': 'Documents/Page Documents/Read Items/Get Items/List Items/Query Items/Changes Items/ReadProcedure Tables/List Tables/Get Tables/Partitions '
+    'viewer': 'Documents/Page Documents/Read Documents/Live Items/Get Items/List Items/Query Items/Changes Items/ReadProcedure Tables/List Tables/Get Tables/Partitions '
               'Transactions/Read Cluster/Get Cluster/Nodes Cluster/Quorum Cluster/Configuration Cluster/Watch',
     'writer': 'Documents/Write Items/Put Items/Delete Items/Batch Items/Pipeline Items/RunProcedure Transactions/Commit',
     'operator': 'Tables/Alter Tables/Drop Tables/Create',
