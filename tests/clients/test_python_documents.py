@@ -126,6 +126,12 @@ class Queries(WithTable):
             "inbox", any_of=["open"], of="$.n", group_by="$.state"
         )
         self.assertEqual(groups, {"open": kvs.Stats(10, 10, 135, 0, 27)})
+        self.table.put("flag-1", {"flag": 1})
+        self.table.put("flag-2", {"flag": True})
+        with self.assertRaisesRegex(kvs.InvalidRequest, "booleans"):
+            self.table.stats(group_by="$.flag")
+        self.table.delete("flag-1")
+        self.table.delete("flag-2")
         self.assertEqual(self.table.stats(group_by="$.state,$.x")[None, None].count, 1)
         self.assertRaises(kvs.Conflict, self.table.stats, of="$.state")
 

@@ -42,8 +42,17 @@ function parseDecimal(text: string): { digits: bigint; exponent: number } {
   return { digits, exponent: Number(power) - fraction.length };
 }
 
+/** Far beyond the range of a double. A smaller term counts as 0. */
+const EXPONENT_MAX = 1000;
+
 function addDecimals(...texts: string[]): string {
-  const terms = texts.map(parseDecimal);
+  const terms = texts
+    .map(parseDecimal)
+    .filter(({ exponent }) => exponent >= -EXPONENT_MAX);
+  if (terms.some(({ exponent }) => exponent > EXPONENT_MAX))
+    throw new InvalidRequest(
+      'the sum is too large for a number: leave such items out with `where`',
+    );
   const places = Math.max(0, ...terms.map(({ exponent }) => -exponent));
   let sum = 0n;
   for (const { digits, exponent } of terms)

@@ -14,12 +14,16 @@ export class Change<T = any> extends Item<T> {
   readonly kind: 'put' | 'touch' | 'delete' | 'expire' | 'copy' | 'copied';
   /** Undefined for copies. */
   readonly writtenAt?: Date;
+  /** For a transaction with several partition keys or tables: its id, and the
+   * number of its changes in this table. */
+  readonly transaction?: { id: string; changes: number };
 
   /** @internal */
   constructor(json: any) {
     super(json);
     this.kind = json.kind;
     this.writtenAt = json.written_at && new Date(json.written_at);
+    this.transaction = json.transaction;
   }
 }
 

@@ -199,11 +199,12 @@ async def stats(table: Table[Any], rest: str, given: Dict[str, Any]) -> Any:
         raise _errors.InvalidRequest("stats needs `of` or `group_by`; or use count")
     reader = PageReader(table, rest, parameters_of(given))
     totals: Dict[Any, Stats] = {}
+    kinds: Dict[Any, Any] = {}
     while reader.has_more:
         groups = (await reader.count()).get("groups", [])
         if any(len(group["stats"]) > 1 for group in groups):
             raise _errors.InvalidRequest("`of` must be a single path")
-        add_groups(totals, groups)
+        add_groups(totals, kinds, groups)
     return totals.get((), Stats()) if given["group_by"] is None else totals
 
 

@@ -35,7 +35,7 @@ def increment(path: str, by: Number = 1) -> List[Dict[str, Any]]:
     ...
 
 
-def increment(*arguments: Any, **named: Any) -> Any:
+def increment(path: Any = None, by: Number = 1) -> Any:
     """Adds to a number, exactly. A missing member counts as 0:
 
         table.patch("t1", {"replies": kvs.increment(1), "status": "open"})
@@ -45,16 +45,8 @@ def increment(*arguments: Any, **named: Any) -> Any:
 
         table.patch("t1", [kvs.increment("/edits"), {"op": "remove", "path": "/draft"}])
     """
-    has_path = "path" in named or (arguments and isinstance(arguments[0], str))
-    function: Any = _increment_at if has_path else _increment
-    return function(*arguments, **named)
-
-
-def _increment(by: Number = 1) -> Operator:
-    return Operator("increment", by)
-
-
-def _increment_at(path: str, by: Number = 1) -> List[Dict[str, Any]]:
+    if not isinstance(path, str):
+        return Operator("increment", by if path is None else path)
     return [PatchStep(op="increment", path=path, value=by)]
 
 

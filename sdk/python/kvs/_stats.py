@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from decimal import Context, Decimal
 from typing import Any, Dict, Optional, Sequence, Union
 
+from ._errors import InvalidRequest
+
 Number = Union[int, Decimal]
 
 # Twice the digits of a server's sums, and independent of the program's own context.
@@ -55,7 +57,16 @@ def _numbers(*numbers: Optional[Number]) -> Sequence[Number]:
     return [number for number in numbers if number is not None]
 
 
-def add_groups(totals: Dict[Any, Stats], groups: Sequence[Dict[str, Any]]) -> None:
+def add_groups(
+    totals: Dict[Any, Stats], kinds: Dict[Any, Any], groups: Sequence[Dict[str, Any]]
+) -> None:
+    """`kinds` notes which values of each group are booleans."""
     for group in groups:
         by = group["by"][0] if len(group["by"]) == 1 else tuple(group["by"])
+        kind = [isinstance(value, bool) for value in group["by"]]
+        if kinds.setdefault(by, kind) != kind:
+            raise InvalidRequest(
+                "group_by finds both booleans and the numbers 0 or 1, which a dict "
+                "cannot tell apart: leave one kind out with `where`"
+            )
         totals[by] = totals.get(by, Stats())._with_group(group)

@@ -21,12 +21,15 @@ class Change(Item[V]):
                 after="start", "copy" comes first, once per existing item, and then
                 "copied", which has no key
     written_at  a datetime in UTC; None for copies
+    transaction for one with several partition keys or tables, a dict with its "id"
+                and the number of its "changes" in this table; otherwise None
     """
 
     def __init__(self, row: Dict[str, Any], model: Optional[type]) -> None:
         self._row = row
         self._model = model
         self.kind: str = row["kind"]
+        self.transaction: Optional[Dict[str, Any]] = row.get("transaction")
 
     @lazy
     def written_at(self) -> Optional[datetime]:
