@@ -214,6 +214,10 @@ def test_method(stage, method, nth):
     statuses = {int(s.head[9:12]) for s in senders if s.head}
     served = {400} if method in MALFORMED else {200, 201, 204, 412}
     assert statuses & served, senders[0].head
+    if (
+        method == "backup.page"
+    ):  # all have one cursor, and a large page is sent only once
+        served.add(404)
     for s in senders:
         if s.head and int(s.head[9:12]) not in served:
             assert b'"retryable":true' in s.head, s.head

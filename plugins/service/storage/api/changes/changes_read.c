@@ -195,6 +195,7 @@ void feed_weigh(struct feed_share *sh)
     if (sh->out.failed ||
         !share_reserve(f->svc->host, &sh->memory, &f->reserved_bytes, 2 * sh->out.len, 1)) {
         kvs_buf_fini(&sh->out); /* the other shares may take long */
+        (void)share_reserve(f->svc->host, &sh->memory, &f->reserved_bytes, 0, 1);
         fail(sh, FEED_NO_MEMORY);
     }
 }

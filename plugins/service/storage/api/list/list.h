@@ -143,6 +143,7 @@ struct list {
     uint32_t share_count;
     struct amount counted;           /* the rows that a count has forgotten */
     _Atomic uint64_t reserved_bytes; /* by all shares */
+    _Atomic uint32_t lacks_memory;   /* one of them has found no room */
     uint32_t away_version;   /* of items.share, if another server has requested the rows; or 0 */
     struct share *shares;    /* [share_count] */
     struct share **of_loops; /* [loop_count]; NULL for a loop that has no partition to read */

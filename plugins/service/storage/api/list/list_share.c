@@ -275,8 +275,13 @@ static void share_hold(struct share *sh, uint64_t more_bytes)
 
     sh->no_memory |= sh->json.failed || sh->positions.failed || sh->rows.failed || sh->after.failed;
     sh->no_memory |= !share_reserve(l->svc->host, &sh->memory, &l->reserved_bytes, bytes, 1);
-    if (sh->no_memory) { /* the other shares may take long */
+    sh->no_memory |= atomic_load(&l->lacks_memory);
+    if (sh->no_memory) { /* other requests need the memory now, or all would fail together */
+        atomic_store(&l->lacks_memory, 1);
         kvs_buf_fini(&sh->json);
+        kvs_buf_fini(&sh->positions);
+        kvs_buf_fini(&sh->rows);
+        (void)share_reserve(l->svc->host, &sh->memory, &l->reserved_bytes, 0, 1);
     }
 }
 
