@@ -26,7 +26,12 @@ _TAKE_NOW = ("set", "default", "min", "max")
 
 
 @overload
-def increment(by: Number = 1) -> Operator:
+def increment(by: Number = 1, /) -> Operator:
+    ...
+
+
+@overload
+def increment(*, by: Number) -> Operator:
     ...
 
 
