@@ -138,6 +138,7 @@ static void put_content(struct kvs_buf *b, const char *types, const char *schema
     for (const char *p = types; *p != '\0'; p += strspn(p, " ")) {
         size_t n = strcspn(p, " ");
         int any = n == 1 && *p == '*';
+        int is_lean = kvs_slice_eq_str(kvs_slice(p, n), KVS_MEDIA_LEAN);
 
         kvs_buf_printf(b, "%s\"%.*s\":{", p == types ? "" : ",", any ? 3 : (int)n, any ? "*/*" : p);
         if (schema != NULL && n == sizeof LINES - 1 && memcmp(p, LINES, n) == 0) {
@@ -145,11 +146,9 @@ static void put_content(struct kvs_buf *b, const char *types, const char *schema
                            "\"schema\":{\"type\":\"string\",\"description\":\"One JSON value per "
                            "line: the elements of %s.\"}",
                            schema);
-        } else if (kvs_slice_eq_str(kvs_slice(p, n), KVS_MEDIA_LEAN)) {
-            kvs_buf_printf(b, "\"schema\":%s", schema_of_any(kvs_slice(p, n)));
-        } else if (schema != NULL) {
+        } else if (schema != NULL && !is_lean) {
             kvs_buf_printf(b, "\"schema\":{\"$ref\":\"#/components/schemas/%s\"}", schema);
-        } else if (!any && strchr(types, '*') != NULL) {
+        } else if (is_lean || (!any && strchr(types, '*') != NULL)) {
             kvs_buf_printf(b, "\"schema\":%s", schema_of_any(kvs_slice(p, n)));
         }
         kvs_buf_append_str(b, "}");

@@ -185,7 +185,8 @@ static int parent_make(struct editor *e, struct kvs_slice pointer, struct place 
     size_t tail = (size_t)(end_of(list_text(&e->text)) - end_of(at->parent)) + strlen("{}}");
 
     if (e->operation->kind < INCREMENT || type_of(at->parent) != TYPE_OBJECT) {
-        return misfit(e, pointer, "does not exist");
+        (void)misfit(e, pointer, "does not exist");
+        return 0;
     }
     if (!value_set(e, at, LITERAL("{}"))) {
         return 0;

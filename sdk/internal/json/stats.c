@@ -107,7 +107,7 @@ static struct group *group_new(struct stats *s, struct member *place,
 
 static struct group *group_find(struct stats *s, struct kvs_slice value)
 {
-    struct kvs_slice values[PATHS_MAX];
+    struct kvs_slice values[PATHS_MAX] = {{0}};
     struct job *j = &s->a.job;
     struct member *place;
 

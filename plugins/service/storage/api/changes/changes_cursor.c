@@ -135,6 +135,7 @@ static uint64_t range_name(uint64_t first, uint64_t end, uint64_t fanout)
 
 uint64_t feed_query(const struct feed *f, uint64_t first, uint64_t end, uint64_t of)
 {
+    KVS_ASSERT(f->svc->host, f->root_count > 0);
     return kvs_hash64(f->prefix, f->seed + range_name(first, end, of / f->root_count));
 }
 

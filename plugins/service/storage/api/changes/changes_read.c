@@ -153,14 +153,17 @@ static struct part *part_of(struct feed_share *sh, const struct feed_part *d)
     if (t == NULL || t->naming != sh->feed->naming) {
         fail(sh, part_missing(sh->feed->svc, sh->feed->first_id) == KVS_ENOTFOUND ? FEED_DROPPED
                                                                                   : FEED_MOVED);
-    } else if (part == NULL || part->closed || part->waits || !part_may_read(part, READ_ANY)) {
-        fail(sh, FEED_MOVED);
-    } else if (secondary_id != 0 && partition_secondary_state(part->partition, secondary_id) == 0) {
-        fail(sh, FEED_MOVED); /* the index was dropped, or this server does not know it yet */
-    } else {
-        return part;
+        return NULL;
     }
-    return NULL;
+    if (part == NULL || part->closed || part->waits || !part_may_read(part, READ_ANY)) {
+        fail(sh, FEED_MOVED);
+        return NULL;
+    }
+    if (secondary_id != 0 && partition_secondary_state(part->partition, secondary_id) == 0) {
+        fail(sh, FEED_MOVED); /* the index was dropped, or this server does not know it yet */
+        return NULL;
+    }
+    return part;
 }
 
 /* Removes a watch and moves the position past the changes that the watch ignored. */

@@ -49,7 +49,7 @@ static struct note note_of(const struct item *it)
 
     item_parts(it, &parts, room);
     if (!key_is_of_note(parts.key)) {
-        return (struct note){0};
+        return (struct note){.value = kvs_slice("", 0)};
     }
     return (struct note){(uint8_t)parts.key.ptr[NOTE_PREFIX_SIZE],
                          kvs_get_u64(parts.key.ptr + NOTE_PREFIX_SIZE + 1), parts.value};
