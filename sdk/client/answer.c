@@ -303,7 +303,7 @@ static int read_items(struct record *rec, struct answer *a, struct kvs_json_read
     while ((more = kvs_json_element(r, &n)) > 0) {
         if (count == cap) {
             size_t larger = cap == 0 ? 128 : cap * 2;
-            struct kvs_item *to = kvs_arena_alloc(&rec->arena, larger * sizeof *to);
+            struct kvs_item *to = kvs_arena_alloc(&rec->arrays, larger * sizeof *to);
 
             if (to == NULL) {
                 return KVS_ENOMEM;
@@ -437,7 +437,7 @@ static int read_result(struct record *rec, struct answer *a, struct kvs_json_rea
 int answer_lines(struct record *rec, struct answer a, uint32_t count,
                  struct kvs_result **ret_results, struct facts *ret_passing)
 {
-    struct kvs_result *results = kvs_arena_alloc(&rec->arena, (count + 1) * sizeof *results);
+    struct kvs_result *results = kvs_arena_alloc(&rec->arrays, (count + 1) * sizeof *results);
     int is_array = a.values.ptr != NULL;
     struct kvs_json_reader reader;
     struct kvs_json_value v;

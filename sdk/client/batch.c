@@ -375,8 +375,8 @@ static void key_of_request(const struct part *p, char key[128])
              ++i < CLIENT_KEY_TRIES);
 }
 
-/* Takes as many lines as fit into a request, but at least one. */
-static char *take_lines(struct part *p, struct kvs_arena *arena, size_t *ret_len)
+/* Takes as many lines as fit into a request, but at least one. The caller frees the text. */
+static char *take_lines(struct part *p, size_t *ret_len)
 {
     const struct batch *b = p->batch;
     int whole = (b->flags & KVS_BATCH_ALL_OR_NONE) != 0;
@@ -395,7 +395,7 @@ static char *take_lines(struct part *p, struct kvs_arena *arena, size_t *ret_len
         p->count++;
     }
     p->first = line;
-    text = kvs_arena_alloc(arena, size + 1);
+    text = malloc(size + 1);
     *ret_len = 0;
     line = p->from;
     for (uint32_t i = 0; i < p->count && text != NULL; i++) {
@@ -470,7 +470,8 @@ static void send_more(struct part *p)
     }
     call_header(call, "Content-Type", "application/x-ndjson");
     call_header(call, "Accept", KVS_MEDIA_LEAN);
-    call->body.ptr = take_lines(p, &call->record->arena, &call->body.len);
+    call->record->lines = take_lines(p, &call->body.len);
+    call->body.ptr = call->record->lines;
     call->no_memory |= call->body.ptr == NULL;
     p->number += p->rest == 0;
     call_start(call, 0);

@@ -64,6 +64,10 @@ extern const struct kvs_mem_tag client_memory;
 struct record {
     struct kvs_result r; /* must be first; this is what the user gets */
     struct kvs_arena arena;
+    /* For the arrays of items and results. In `arena`, the next string would get a chunk of twice
+     * their size, and malloc would return that memory to the kernel after every call. */
+    struct kvs_arena arrays;
+    char *lines; /* the request of a batch, from malloc for the same reason; or NULL */
     struct kvs_buf body;
     struct record *parts, *next;     /* records that own strings of this result */
     uint64_t count, examined;        /* members of a page, or 0 */

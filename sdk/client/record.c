@@ -70,6 +70,7 @@ struct record *record_new(void)
     if (rec != NULL) {
         memset(rec, 0, offsetof(struct record, first));
         kvs_arena_init(&rec->arena, &client_heap, rec->first, sizeof rec->first);
+        kvs_arena_init(&rec->arrays, &client_heap, NULL, 0);
         kvs_buf_init(&rec->body, &client_heap, &client_memory);
         rec->r.problem = rec->r.detail = rec->r.request_id = "";
         rec->r.endpoint = rec->r.idempotency_key = "";
@@ -89,6 +90,8 @@ void kvs_result_free(struct kvs_result *r)
 
         kvs_buf_fini(&rec->body);
         kvs_arena_fini(&rec->arena);
+        kvs_arena_fini(&rec->arrays);
+        free(rec->lines);
         free(rec);
         rec = next;
     }
