@@ -12,7 +12,7 @@ set(quick_also cluster_sim_short raft_sim_commit
 set(needs_of_cluster_sim_short cluster_sim)
 set(needs_of_raft_sim_commit raft_sim)
 set(needs_of_cluster_failover "")
-set(needs_of_client_live test_client_live)
+set(needs_of_client_live test_client_live test_client_documents)
 set(needs_of_client_failover client_writer)
 set(needs_of_clients_live_python "")
 set(needs_of_clients_live_javascript "")

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: MIT
-target_sources(kvs-core PRIVATE history.c login.c openapi.c recorder.c verbs.c)
+target_sources(kvs-core PRIVATE login.c openapi.c recorder.c verbs.c)

@@ -33,7 +33,7 @@
  * logged once. If no column is free, a metric is not recorded. Columns that were not written for 30
  * days are freed at the next restart, and those of dropped tables as soon as all sheets are full.
  *
- * One thread at a time; builtin/history.c calls everything on its own queue. */
+ * One thread at a time; host/history.c calls everything on its own queue. */
 #ifndef KVS_CORE_RECORDER_H
 #define KVS_CORE_RECORDER_H
 

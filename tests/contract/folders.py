@@ -14,7 +14,7 @@ from pathlib import Path
 # The layers of each program, from the top. "." stands for the files outside of the
 # folders; where it is not listed, they may call and be called by every layer.
 LAYERS = {
-    "core": "host api access conf sched obs base",
+    "core": "host builtin api access conf sched obs base",
     "plugins/service/metadata": ". api status plan servers quorum machine",
     "plugins/service/storage": "api reach node replica engine memory",
     "plugins/transport/resp": "session server waiting storage conn",

@@ -307,11 +307,11 @@ static const struct option_row BATCH_OPTIONS[] = {
 
 const struct command TRANSACT_COMMANDS[] = {
     {"items", "batch", "TABLE [FILE]", "run many operations on one table", BATCH_OPTIONS,
-     "kvsctl items batch stock changes.json    # a JSON array, or one operation per line\n"
+     "kvsctl items batch stock new.json  # a JSON array, or one operation per line\n"
      "echo '{\"op\":\"add\",\"key\":\"tea\"}' | kvsctl items batch stock --atomic",
      transact_run, COMMAND_READS_STDIN, NULL},
     {"items", "transact", "FILE", "run operations on any tables, all or none", TRANSACT_OPTIONS,
-     "kvsctl items transact order.json    # a JSON array, or one operation per line\n"
+     "kvsctl items transact order.json  # a JSON array, or one operation per line\n"
      "echo '{\"op\":\"add\",\"table\":\"stock\",\"key\":\"tea\"}' | kvsctl items transact -\n"
      "kvsctl items transact --read balances.ndjson",
      transact_run, 0, NULL},

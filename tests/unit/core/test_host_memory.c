@@ -14,7 +14,7 @@
 
 #include "api/sample.h"
 #include "base/mem.h"
-#include "builtin/history.h"
+#include "host/history.h"
 #include "host/host_private.h"
 
 #define HISTORY "/v1/history?from=0&to=600000"

@@ -6,8 +6,8 @@
 #include <sys/statvfs.h>
 
 #include "base/mem.h"
-#include "builtin/history.h"
 #include "builtin/recorder.h"
+#include "host/history.h"
 #include "host/host_private.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
