@@ -45,6 +45,11 @@ gives 2 INCR n
 gives 1 -n 1 INCR n # in a table that the first map does not have
 wait_for 60 "a put" answers ' 20' redis-0/items/k -X PUT -d v
 wait_for 60 "a get" answers 'v 200' redis-0/items/k
+answers ' 20' 'redis-0/items/d?upsert=true' -X PATCH -H 'Content-Type: application/merge-patch+json' -d '{"a":1,"b":2}' ||
+    fail "an upsert"
+answers '{"b":2} 200' 'redis-0/items/d?select=$.b' || fail "a get with a selection"
+answers ' 412' 'redis-0/items/d?where=@.a==2' -X PUT -d v || fail "a put with a filter"
+answers ' 20' 'redis-0/items/d?where=@.a==1' -X DELETE || fail "a delete with a filter"
 answers table_not_found none/items/k || fail "a missing table is not reported"
 answers 'still reading its data' own/items/k || fail "its only replica is not reported as loading"
 node_stop "$(partition_leader redis-1 0)"
