@@ -126,11 +126,10 @@ def test_the_archive_is_restored_with_the_key(c):
 @pytest.mark.parametrize("client", ["c", "python", "javascript", "java"])
 def test_client(c, client):
     """The situations of tests/clients/live.toml."""
-    c.http("DELETE /v1/tables/t", also=[404])
-    for server in c.servers:
-        c.until(
-            lambda: c.links.http(server, "GET /v1/tables/t", also=[404]).status, 404
-        )
+    for path in ["/v1/tables/t", "/v1/tables/other"]:
+        c.http(f"DELETE {path}", also=[404])
+        for server in c.servers:
+            c.until(lambda: c.links.http(server, f"GET {path}", also=[404]).status, 404)
     indexes = [
         {"name": "customer", "type": "string", "path": "/customer"},
         {"name": "total", "type": "number", "path": "/total"},
