@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Generates the two pages of the HTTP API: api.md, and reference/internal-api.md for the methods of kvs's own tools."""
+"""Generates the two pages of the HTTP API: api.md, and internal-api.md for the methods of kvs's own tools."""
 import json
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -10,15 +10,15 @@ from api_examples import SETUP, Json, Response, command
 GENERATED = "<!-- Generated from the method tables: tests/integration/manual/reference.py SOURCE_DIR BUILD_DIR --write -->"
 
 INTRO = f"""\
-# HTTP API
+# HTTP API reference
 
 {GENERATED}
 
 This page describes the methods of a standalone server or a cluster, each with an example and its response. The methods that only kvs's
-own tools call have [a page of their own](reference/internal-api.md). On any server, `GET /openapi.json` describes all methods in
+own tools call have [a page of their own](internal-api.md). On any server, `GET /openapi.json` describes all methods in
 OpenAPI 3.1, with the schemas of their responses.
 
-The examples use [`$URL`](README.md#running-the-examples), a server named `kvs-1`, and this table:
+The examples use [`$URL`](../README.md#running-the-examples), a server named `kvs-1`, and this table:
 
 ```sh
 {SETUP}
@@ -39,7 +39,7 @@ These request headers mean the same for every method that accepts them.
 | request header | meaning |
 |---|---|
 | `Authorization` | `Bearer TOKEN`. It is required if the cluster uses tokens. Each method names the role that the token needs. |
-| `Idempotency-Key` | A unique text of up to 128 bytes that makes a write safe to retry. A retry with the same key is not executed again, and returns the first response. As an exception, the gets in a batch are executed again. [Retry safely](guarantees.md#retry-safely) has the details. |
+| `Idempotency-Key` | A unique text of up to 128 bytes that makes a write safe to retry. A retry with the same key is not executed again, and returns the first response. As an exception, the gets in a batch are executed again. [Retry safely](../guarantees.md#retry-safely) has the details. |
 | `If-Match` | One or more versions from `ETag`, with their quotes. The request fails with 412 unless the item has one of these versions. `*` matches any version. |
 | `KVS-Map-Version` | The version of the [cluster map](#get-v1metadata) that the client has. If there is a newer map, the response names its version in the same header. Only clients that route requests themselves need it, so the methods below do not list it. |
 
@@ -56,13 +56,13 @@ These request headers mean the same for every method that accepts them.
 The responses below leave out `KVS-Request-Id`, and general headers such as `Date`, `Content-Length` and `Cache-Control`."""
 
 INTERNAL_INTRO = f"""\
-# HTTP methods of kvs's own tools
+# Internal API reference
 
 {GENERATED}
 
 `kvsctl`, the dashboard and the servers call these methods as steps of larger tasks, such as a restore, an export or a repair. An
-application does not need them: use the [HTTP API](../api.md), or the command of `kvsctl` for the task. They are described here so that you
-can recognize them in logs and allow them in a proxy. The notation and the [shared headers](../api.md#shared-headers) are those of the HTTP API.
+application does not need them: use the [HTTP API](api.md), or the command of `kvsctl` for the task. They are described here so that you
+can recognize them in logs and allow them in a proxy. The notation and the [shared headers](api.md#shared-headers) are those of the HTTP API.
 """
 
 SECTIONS = {
@@ -199,7 +199,7 @@ def describe(api: Json, method: Json, response: str = "") -> Iterator[str]:
         yield "\n".join(["| name | in | type | meaning |", "|---|---|---|---|", *rows])
     shared = [f"`{found.name}`" for found in inputs(api, method) if is_shared(method, found)]
     if shared:
-        yield f"[Shared headers]({'../api.md' if is_internal(method) else ''}#shared-headers): {', '.join(shared)}."
+        yield f"[Shared headers]({'api.md' if is_internal(method) else ''}#shared-headers): {', '.join(shared)}."
     yield "\n".join(f"- **{status}** {answer['description']}"
                     for status, answer in method["responses"].items() if "description" in answer)
 

@@ -5,14 +5,14 @@ import subprocess
 from pathlib import Path
 
 NOTE = "<!-- Generated from the tables in the code: tests/integration/manual/reference.py SOURCE_DIR BUILD_DIR --write -->"
-SETTINGS = f"""# Settings
+SETTINGS = f"""# Settings reference
 
 {NOTE}
 
-These are the settings of a server, for [its settings file](../../etc/README.md) or for `--set SECTION.NAME=VALUE`. A dot in a name stands
+These are the settings of a server, for [its settings file](../../../etc/README.md) or for `--set SECTION.NAME=VALUE`. A dot in a name stands
 for a nested map. A running server applies a change of a setting marked *live*; the others need a restart. `kvsd --help-plugin NAME` prints
 the same text, and `kvsctl settings` shows the cluster settings."""
-METRICS = f"""# Metrics
+METRICS = f"""# Metrics reference
 
 {NOTE}
 

@@ -76,7 +76,7 @@ value_is people ann '{"id":"ann","age":41}'
 run_page growing
 value_is visits ann apples
 
-run_page errors
+run_page reference/errors
 grep -q table_not_found "$work/out" || fail "errors.md: $(cat "$work/out")"
 
 run_page live

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 """The reference pages of the manual are current.
 
-api_pages.py generates sdk/manual/api.md and reference/internal-api.md from /openapi.json, and from the responses to
+api_pages.py generates sdk/manual/reference/api.md and internal-api.md from /openapi.json, and from the responses to
 the examples of api_examples.py. catalogs.py generates settings.md and metrics.md. The table of errors.md is generated
 from errors.toml, and has the codes of kvs/method.h and of the sources. limits.md names only settings that exist. No two
 pages create the same table, so that a reader can try all of them on one server.
@@ -34,7 +34,7 @@ ERRORS_HEAD = """\
 
 
 def render_errors(source: Path) -> str:
-    page = (source / "sdk/manual/errors.md").read_text(encoding="utf-8")
+    page = (source / "sdk/manual/reference/errors.md").read_text(encoding="utf-8")
     lines = [page.partition(ERRORS_HEAD)[0] + ERRORS_HEAD]
     for error in tomllib.loads(Path(__file__).with_name("errors.toml").read_text(encoding="utf-8"))["error"]:
         codes = " ".join(f"`{code}`" for code in error["codes"])
@@ -53,7 +53,7 @@ def stale(page: Path, text: str) -> list[str]:
 def wrong_codes(source: Path) -> Iterator[str]:
     header = (source / "sdk/include/kvs/method.h").read_text(encoding="utf-8")
     listing = re.sub(r"\(.*?\)", "", re.findall(r"(?s)/\* Code words.*?( 307 .*?)\*/", header)[0])
-    page = (source / "sdk/manual/errors.md").read_text(encoding="utf-8")
+    page = (source / "sdk/manual/reference/errors.md").read_text(encoding="utf-8")
 
     def pairs(groups: list[tuple[str, str]]) -> set[tuple[str, str]]:
         return {(status, code) for status, codes in groups for code in re.findall(r"[a-z_]+", codes)}
@@ -82,7 +82,7 @@ def shared_tables(source: Path) -> Iterator[str]:
 
 
 def wrong_settings(source: Path, build: Path) -> Iterator[str]:
-    page = (source / "sdk/manual/limits.md").read_text(encoding="utf-8")
+    page = (source / "sdk/manual/reference/limits.md").read_text(encoding="utf-8")
     for plugin_kind, plugin, name in re.findall(r"`(\w+)\.(\w+)\.([\w.]+)`", page):
         text = subprocess.check_output([build / "bin/kvsd", "--help-plugin", f"{plugin_kind}-{plugin}"], text=True)
         if f"  {name}: " not in text:
@@ -100,11 +100,11 @@ def main() -> str:
     commands = {method["operationId"]: api_examples.command(method) for method in api_pages.methods(api)}
     responses |= api_special.run_special(commands, (source, build))
     problems = list(api_pages.missing_meanings(api))
-    problems += stale(source / "sdk/manual/api.md", api_pages.public_page(api, responses))
+    problems += stale(source / "sdk/manual/reference/api.md", api_pages.public_page(api, responses))
     problems += stale(source / "sdk/manual/reference/internal-api.md", api_pages.internal_page(api))
-    problems += stale(source / "sdk/manual/errors.md", render_errors(source))
-    problems += stale(source / "sdk/manual/settings.md", catalogs.settings(build))
-    problems += stale(source / "sdk/manual/metrics.md", catalogs.metrics(source, served))
+    problems += stale(source / "sdk/manual/reference/errors.md", render_errors(source))
+    problems += stale(source / "sdk/manual/reference/settings.md", catalogs.settings(build))
+    problems += stale(source / "sdk/manual/reference/metrics.md", catalogs.metrics(source, served))
     return "\n".join([*problems, *wrong_codes(source), *wrong_settings(source, build), *shared_tables(source)])
 
 

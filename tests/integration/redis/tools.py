@@ -126,7 +126,7 @@ def each_command_of_valkey_is_there_or_explained() -> None:
     with open(os.path.join(os.path.dirname(__file__), "valkey_commands.txt"), encoding="ascii") as f:
         names = {word for line in f if line[0] != "#" for word in line.split()}
     names |= {name.decode().partition("|")[0].upper() for name in theirs("COMMAND", "LIST")} - {"POST", "HOST:"}
-    with open(sys.argv[1] + "/sdk/manual/redis-reference.md", encoding="utf-8") as f:
+    with open(sys.argv[1] + "/sdk/manual/reference/redis-commands.md", encoding="utf-8") as f:
         listed, explained = re.findall(r"^\| (?:family|left out) \|.*?\n\n", f.read(), re.M | re.S)
     ours = {name.decode().upper() for name in r("COMMAND", "LIST")}
     check(names - ours == set(re.findall(r"[A-Z-]{4,}", "".join(row.split("|")[1] for row in explained.strip().splitlines()[2:]))), names - ours)

@@ -222,7 +222,7 @@ def newer_commands() -> None:
 
 def subcommands():
     """kvsctl cannot ask for these, so its list must follow the manual."""
-    with open(sys.argv[1] + "/sdk/manual/redis-reference.md", encoding="utf-8") as manual, open(sys.argv[1] + "/sdk/ctl/redis/check.c", encoding="utf-8") as f:
+    with open(sys.argv[1] + "/sdk/manual/reference/redis-commands.md", encoding="utf-8") as manual, open(sys.argv[1] + "/sdk/ctl/redis/check.c", encoding="utf-8") as f:
         rows, known = "".join(line for line in manual if line.startswith("| ")), f.read().split("SUBCOMMANDS[]")[1].split(";")[0]
     listed = [f'"{parent}|{name}"'.lower() for parent, names in re.findall(r"([A-Z]{4,}) \(([A-Z, -]+)\)", rows) for name in names.split(", ")]
     check(len(listed) > 20 and all(name in known for name in listed), f"check.c lacks {[name for name in listed if name not in known]}")
