@@ -14,6 +14,8 @@
 #define WORK_TO_USE_BYTE  4u
 
 #define SEARCHED_SIZE_MAX 4096u /* in a larger value, a path usually reads less than a search */
+/* A larger value may need much memory for the names of its members. */
+#define EXAMINED_SIZE_MAX (256u << 10)
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
@@ -168,6 +170,32 @@ static int value_patch(struct arena_job *a, const struct parsed_forms *p, uint64
     return !j->has_stopped;
 }
 
+/* The value differs from the text that was parsed if it has a byte order mark. */
+static enum text_state state_of(struct kvs_slice value, const struct parsed *parsed)
+{
+    if (parsed->was_compact && parsed->value.ptr == value.ptr) {
+        return TEXT_COMPACT;
+    }
+    return parsed->has_compact_names && value.ptr[0] == '{' ? TEXT_SPACED : TEXT_UNKNOWN;
+}
+
+enum text_state forms_examine(const struct kvs_host *host, struct kvs_slice value)
+{
+    struct kvs_arena arena;
+    struct parsed parsed;
+    struct arena_job a;
+    int is_valid;
+
+    if (value.len == 0 || value.len > EXAMINED_SIZE_MAX) {
+        return TEXT_UNKNOWN;
+    }
+    kvs_arena_init(&arena, host, NULL, 0);
+    arena_job_init(&a, &arena, WORK_MAX);
+    is_valid = text_examine(&a.job, value, &parsed);
+    kvs_arena_fini(&arena);
+    return is_valid ? state_of(value, &parsed) : TEXT_UNKNOWN;
+}
+
 /* Makes the value compact, and notes what it was. */
 static int value_check(struct arena_job *a, struct kvs_slice *value, struct forms_result *ret)
 {
@@ -180,11 +208,7 @@ static int value_check(struct arena_job *a, struct kvs_slice *value, struct form
     if (!document_parse(a, *value, &parsed)) {
         return 0;
     }
-    if (parsed.value.ptr == value->ptr) {
-        ret->state = TEXT_COMPACT;
-    } else if (parsed.has_compact_names && value->ptr[0] == '{') {
-        ret->state = TEXT_SPACED;
-    }
+    ret->state = state_of(*value, &parsed);
     *value = parsed.value;
     return 1;
 }

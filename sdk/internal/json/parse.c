@@ -291,32 +291,48 @@ static void repeats_remove(struct job *j, struct list *out, struct kvs_slice val
     list_append(j, out, kvs_slice(end_of(value) - 1, 1));
 }
 
+static struct parsed parsed_of(const struct check *k, struct kvs_slice text)
+{
+    return (struct parsed){.value = text,
+                           .depth = k->depth,
+                           .was_compact =
+                               !k->has_escapes && k->size == text.len && !k->may_repeat_names,
+                           .has_compact_names = !k->has_escaped_names && !k->may_repeat_names};
+}
+
+int text_examine(struct job *j, struct kvs_slice text, struct parsed *ret)
+{
+    struct check k;
+    int is_valid = text_check(j, text, NULL, has_optional_escapes(j, text), &k);
+
+    *ret = parsed_of(&k, text);
+    return is_valid;
+}
+
 int text_parse(struct job *j, struct kvs_slice text, const char *error, struct parsed *ret)
 {
     struct list out = {0};
     struct check k;
-    int has_escapes, has_escaped_names;
 
     if (j->dialect != PLAIN && text.len > DOCUMENT_SIZE_MAX) {
         return job_refuse(j, TOO_LARGE);
     }
     text = text.len == 0 ? LITERAL("") : text;
-    has_escapes = has_optional_escapes(j, text);
-    if (!text_check(j, text, error, has_escapes, &k)) {
+    if (!text_check(j, text, error, has_optional_escapes(j, text), &k)) {
         return 0;
     }
-    has_escaped_names = k.has_escaped_names;
-    if ((has_escapes || k.size != text.len) && !text_compact(j, &text, k.size)) {
+    *ret = parsed_of(&k, text);
+    if ((k.has_escapes || k.size != text.len) && !text_compact(j, &text, k.size)) {
         return 0;
     }
     /* Names that were escaped in different ways may be equal now. */
-    if (has_escaped_names && !text_check(j, text, error, 0, &k)) {
+    if (k.has_escaped_names && !text_check(j, text, error, 0, &k)) {
         return 0;
     }
     if (k.may_repeat_names) {
         repeats_remove(j, &out, text);
         text = list_text(&out);
     }
-    *ret = (struct parsed){text, k.depth, !has_escaped_names && !k.may_repeat_names};
+    ret->value = text;
     return !j->has_stopped;
 }

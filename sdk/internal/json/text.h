@@ -70,11 +70,14 @@ static inline struct kvs_slice *span_at(struct job *j, const char *p)
 struct parsed {
     struct kvs_slice value;
     uint32_t depth;        /* 0 for a scalar */
+    int was_compact;       /* so `value` is the given text */
     int has_compact_names; /* in the given text: none had an escape, or occurred twice */
 };
 
 /* Invalid text is refused with `error`, or with its place and reason if that is NULL. */
 int text_parse(struct job *j, struct kvs_slice text, const char *error, struct parsed *ret);
+/* Like text_parse, but ret->value is the given text, even if that is not compact. */
+int text_examine(struct job *j, struct kvs_slice text, struct parsed *ret);
 /* Appends bytes as a string, with its quotes. */
 void string_encode(struct job *j, struct list *out, struct kvs_slice bytes);
 

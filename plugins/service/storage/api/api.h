@@ -51,8 +51,8 @@ int version_parse(struct kvs_slice text, struct version *ret);
 #define NDJSON "application/x-ndjson"
 /* Whether the text names this media type. Parameters are ignored. */
 int text_is_media(struct kvs_slice text, const char *type);
-/* Why a put must be refused whose content type is JSON and whose value is not; otherwise NULL. */
-const char *json_flaw(struct kvs_arena *arena, const struct write_op *op);
+/* Why a put must be refused whose content type is JSON and whose value is not; otherwise NULL. It sets op->text_state. */
+const char *json_flaw(const struct kvs_host *host, struct kvs_arena *arena, struct write_op *op);
 enum accepted { ACCEPTS_JSON, ACCEPTS_NDJSON, ACCEPTS_LEAN };
 /* The form that the `Accept` header prefers. Of those with the same weight, the first one
  * counts. */

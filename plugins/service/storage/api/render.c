@@ -92,7 +92,7 @@ enum accepted accepted_form(struct kvs_slice accept)
 
 /* ---- items ----------------------------------------------------------------------------------- */
 
-const char *json_flaw(struct kvs_arena *arena, const struct write_op *op)
+const char *json_flaw(const struct kvs_host *host, struct kvs_arena *arena, struct write_op *op)
 {
     struct kvs_reader value = kvs_read_begin(op->value);
     struct kvs_json_reader r;
@@ -104,6 +104,11 @@ const char *json_flaw(struct kvs_arena *arena, const struct write_op *op)
     }
     if (is_digest(op->key)) {
         (void)kvs_read_sized(&value); /* the long key */
+    } else {
+        op->text_state = forms_examine(host, op->value);
+    }
+    if (op->text_state != TEXT_UNKNOWN) {
+        return NULL;
     }
     kvs_json_begin(&r, value.failed ? op->value : value.rest, NULL);
     if (kvs_json_read(&r, &v) == 0 && kvs_json_skip_document(&r, &v) == 0 &&

@@ -146,6 +146,7 @@ static uint32_t op_put(struct partition *p, struct batch *b, struct write_op *op
                                .parts = {.key = op->key,
                                          .partition_key = op->partition_key,
                                          .value = op->value,
+                                         .text_state = op->text_state,
                                          .content_type = op->content_type,
                                          .expires_at_ms = op->expires_at_ms,
                                          .offset = p->leo,

@@ -271,9 +271,10 @@ struct write_op {
     /* Set by the engine: refuse it if an index cannot hold its value. Otherwise that value is left
      * out, as for procedures, restores and touches. */
     uint32_t must_fit;
-    int32_t failed;       /* for the caller: the code with which the write failed */
-    uint32_t spares_part; /* refuse it if the present item has KVS_PART_TYPE */
-    uint32_t place;       /* see write_batch.root */
+    int32_t failed;             /* for the caller: the code with which the write failed */
+    uint32_t spares_part;       /* refuse it if the present item has KVS_PART_TYPE */
+    uint32_t place;             /* see write_batch.root */
+    enum text_state text_state; /* of the value of a put */
     uint32_t sets_expiry;
     uint32_t upserts; /* D1: for `forms`, a missing item counts as {} */
 };

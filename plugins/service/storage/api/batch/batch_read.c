@@ -496,7 +496,8 @@ static void take_forms(struct reading *rd)
 
 static void check_json(struct reading *rd)
 {
-    const char *wrong = rd->json.ptr != NULL ? NULL : json_flaw(&rd->b->req->arena, &rd->op->op);
+    const char *wrong =
+        rd->json.ptr != NULL ? NULL : json_flaw(rd->b->svc->host, &rd->b->req->arena, &rd->op->op);
 
     if (wrong != NULL) {
         complain(rd, wrong);

@@ -20,7 +20,7 @@ static uint64_t root_of(uint64_t n)
     return root;
 }
 
-/* Items are spread by a hash, so a number of rows gets two standard deviations beyond its mean. */
+/* Items are spread by a hash, so a number of rows is binomial. It gets one and a half standard deviations beyond its mean: more would waste more rows than a second round costs. */
 struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all)
 {
     struct amount quota = *total;
@@ -32,8 +32,9 @@ struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all)
             continue;
         }
         mean = (total->of[i] * own + all - 1) / all;
-        likely = i == MEASURE_ITEMS || i == MEASURE_ENTRIES ? mean + root_of(4 * mean)
-                                                            : mean + mean / 4 + SPARE_BYTES;
+        likely = i == MEASURE_ITEMS || i == MEASURE_ENTRIES
+                     ? mean + root_of(9 * mean * (all - own) / all / 4)
+                     : mean + mean / 4 + SPARE_BYTES;
         quota.of[i] = likely < total->of[i] ? likely : total->of[i];
     }
     return quota;

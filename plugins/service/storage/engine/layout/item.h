@@ -41,7 +41,7 @@
 struct item {
     uint8_t flags;
     uint8_t type : 6;       /* number of the interned content type */
-    uint8_t text_state : 2; /* enum text_state of its value, which the first reader finds */
+    uint8_t text_state : 2; /* enum text_state of its value, from the put or the first reader */
     uint16_t uses : 2, is_spared : 1; /* see evict.c, pack.c */
     uint16_t is_wide : 1;
     uint16_t extra : 12; /* the epoch's number; or if it is wide, the length of the partition key */
