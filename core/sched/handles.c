@@ -128,9 +128,9 @@ static void on_watch(uv_poll_t *handle, int status, int events)
     }
     if (status < 0) {
         /* Report it as readable and writable, so that the owner gets the error when it reads or
-         * writes. libuv has paused the watch. */
+         * writes. libuv has paused the watch, but a read may return data before the error. */
         what = KVS_WATCH_READ | KVS_WATCH_WRITE;
-        w->events = 0;
+        kvs__watch_modify(w, w->events);
     }
     what |= (events & UV_READABLE) != 0 ? KVS_WATCH_READ : 0;
     what |= (events & UV_WRITABLE) != 0 ? KVS_WATCH_WRITE : 0;

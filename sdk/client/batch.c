@@ -26,6 +26,9 @@
 #define GROUPS_MAX        64u /* letters that follow it */
 #define END               UINT32_MAX
 
+static const char LETTERS[GROUPS_MAX + 1] =
+    "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_";
+
 /* Grouped: the key ends with a letter for each partition, and those with the same letter share a
  * part. With a single letter, all do. */
 enum form { FORM_WHOLE, FORM_SPLIT, FORM_GROUPED };
@@ -176,8 +179,14 @@ static void batch_done(struct batch *b)
 
 /* ---- one request ----------------------------------------------------------------------------- */
 
-/* Whatever a retry reports, a write that has succeeded before was applied, and one whose outcome
- * was unknown may have been. */
+/* Copies what an item has in the buffer of an earlier response. */
+static int item_keep(struct record *rec, struct kvs_item *item)
+{
+    return record_keep(rec, &item->value) | record_keep(rec, &item->key) |
+           record_keep(rec, &item->partition_key) | record_keep(rec, &item->json);
+}
+
+/* Whatever a retry reports, an operation that has succeeded before keeps its result, and a write whose outcome was unknown may have been applied. */
 static int remember(struct call *call, struct part *p, struct kvs_result *newer)
 {
     uint32_t line = p->from;
@@ -188,9 +197,9 @@ static int remember(struct call *call, struct part *p, struct kvs_result *newer)
         struct line *l = &p->batch->lines[line];
 
         l->doubt |= (uint32_t)retry_is_unknown(&call->retry, &f);
-        if (!l->is_read && retry_is_success(old->status)) {
+        if (retry_is_success(old->status) && !(l->is_read && retry_is_success(newer[i].status))) {
             newer[i] = *old;
-            if (record_keep(call->record, &newer[i].item.value) != 0) {
+            if (item_keep(call->record, &newer[i].item) != 0) {
                 return KVS_ENOMEM;
             }
         }
@@ -612,24 +621,26 @@ static int has_mark(const char *key, enum form form)
     return len > mark_len && strcmp(key + len - mark_len, FORMS[form].mark) == 0;
 }
 
-/* The letters at the end of the key, or NULL. */
-static const char *groups_in(const char *key)
+/* The letters at the end of a key that form_append has made, or NULL. */
+static const char *groups_in(const struct batch *b)
 {
-    const char *mark = strrchr(key, '.');
+    size_t stem_size = sizeof b->call->client->key_stem - 1;
+    const char *stem = b->key + strspn(b->key, "0123456789abcdef"), *groups;
 
-    if (mark == NULL || strchr(key, '~') == NULL ||
-        strncmp(mark, GROUPS_MARK, strlen(GROUPS_MARK)) != 0) {
+    if (stem == b->key || *stem != '~' || strspn(stem + 1, LETTERS) != stem_size - 1) {
         return NULL;
     }
-    return mark[strlen(GROUPS_MARK)] == '\0' ? NULL : mark + strlen(GROUPS_MARK);
+    if (strncmp(stem + stem_size, GROUPS_MARK, strlen(GROUPS_MARK)) != 0) {
+        return NULL;
+    }
+    groups = stem + stem_size + strlen(GROUPS_MARK);
+    return *groups == LETTERS[0] && groups[strspn(groups, LETTERS)] == '\0' ? groups : NULL;
 }
 
 /* Gives the partitions with the same leader the same letter, and appends these to the key. Returns
  * 0 if there are too many. */
 static int groups_append(struct batch *b, const struct table *t)
 {
-    static const char LETTERS[GROUPS_MAX + 1] =
-        "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_";
     uint32_t each = t->partition_count / t->root_count, count = 1;
     char groups[GROUPS_MAX + 1] = "";
     size_t len = strlen(b->key);
@@ -651,13 +662,25 @@ static int groups_append(struct batch *b, const struct table *t)
     return snprintf(b->key + len, sizeof b->key - len, GROUPS_MARK "%s", groups) > 0;
 }
 
+/* The gets of such a batch cannot be sent again, so each partition needs a response of its own. */
+static int reads_and_writes(const struct batch *b)
+{
+    for (uint32_t i = 1; i < b->count; i++) {
+        if (b->lines[i].is_read != b->lines[0].is_read) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* Ends the key that this file has made with the form of the batch. */
 static void form_append(struct call *call)
 {
     struct batch *b = call->data;
     size_t len = strlen(b->key);
 
-    if (!can_split(call) || !groups_append(b, map_table(&call->client->map, call->table))) {
+    if (!can_split(call) || reads_and_writes(b) ||
+        !groups_append(b, map_table(&call->client->map, call->table))) {
         (void)snprintf(b->key + len, sizeof b->key - len, "%s", FORMS[b->form].mark);
     }
     call->record->r.idempotency_key = record_text(call->record, kvs_slice_str(b->key));
@@ -672,7 +695,7 @@ static void choose_form(struct call *call)
     if (!is_whole && !call->has_key) {
         form_append(call);
     }
-    b->groups = groups_in(b->key);
+    b->groups = groups_in(b);
     if (is_whole || has_mark(b->key, FORM_WHOLE)) {
         b->form = FORM_WHOLE;
     } else if (has_mark(b->key, FORM_SPLIT)) {

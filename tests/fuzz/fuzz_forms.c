@@ -56,6 +56,7 @@ static enum forms_outcome apply(struct kvs_arena *arena, struct forms forms, str
         FUZZ_CHECK(forms_apply(arena, parsed, value, ret->state, VALUE_SIZE, &again) == outcome &&
                        kvs_slice_eq(again.selected, ret->selected),
                    "a value that was checked before gives another result");
+        FUZZ_CHECK(forms_examine(arena->host, value) == ret->state, "a put finds another state");
     }
     FUZZ_CHECK(outcome != FORMS_NO_MEMORY, "a failure has no reason");
     FUZZ_CHECK((outcome != FORMS_MALFORMED && outcome != FORMS_MISFIT) || ret->detail[0] != '\0',

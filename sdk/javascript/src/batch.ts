@@ -274,19 +274,24 @@ async function recordForm(
 }
 
 /** A repetition must have the same requests, even if leaders have moved. So a
- * batch with a key is divided by partition. Without a layout, all operations
- * are in partition -1. */
+ * batch with a key is divided by partition. So is one that reads and writes,
+ * whose gets cannot be sent again if a response is too small for them. Without
+ * a layout, all operations are in partition -1. */
 function divide(
   layout: TableLayout | undefined,
   operations: Operation[],
   isKeyed: boolean,
 ): Map<unknown, Operation[]> {
   const parts = new Map<unknown, Operation[]>();
+  const isMixed = operations.some(
+    (operation) => operation.onlyReads !== operations[0]!.onlyReads,
+  );
   for (const operation of operations) {
     const { routingKey } = operation;
     const place =
-      (isKeyed ? layout?.root(routingKey) : layout?.destination(routingKey)) ??
-      -1;
+      (isKeyed || isMixed
+        ? layout?.root(routingKey)
+        : layout?.destination(routingKey)) ?? -1;
     const part = parts.get(place);
     if (part) part.push(operation);
     else parts.set(place, [operation]);

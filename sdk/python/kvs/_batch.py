@@ -319,10 +319,13 @@ class _BatchRun:
         self, operations: List[Operation], layout: Optional[TableLayout]
     ) -> Dict[Hashable, List[Operation]]:
         """A repetition must have the same requests, even if leaders have moved. So a
-        batch with a key is divided by partition."""
-        if layout is None or (self._key is None and layout.only_leader is not None):
+        batch with a key is divided by partition. So is one that reads and writes, whose
+        gets cannot be sent again if a response is too small for them."""
+        is_mixed = len({operation.only_reads for operation in operations}) > 1
+        by_partition = self._key is not None or is_mixed
+        if layout is None or (not by_partition and layout.only_leader is not None):
             return {None: operations}
-        part_of = layout.destination if self._key is None else layout.root
+        part_of = layout.root if by_partition else layout.destination
         parts: Dict[Hashable, List[Operation]] = {}
         for operation in operations:
             parts.setdefault(part_of(operation.routing_key), []).append(operation)

@@ -39,7 +39,7 @@ These request headers mean the same for every method that accepts them.
 | request header | meaning |
 |---|---|
 | `Authorization` | `Bearer TOKEN`. It is required if the cluster uses tokens. Each method names the role that the token needs. |
-| `Idempotency-Key` | A unique text of up to 128 bytes that makes a write safe to retry. A retry with the same key is not executed again, and returns the first response. As an exception, the gets in a batch are executed again. [Retry safely](../guarantees.md#retry-safely) has the details. |
+| `Idempotency-Key` | A unique text of up to 128 bytes that makes a write safe to retry. A retry with the same key is not executed again, and returns the first response. As an exception, the gets in a batch are executed again, or get 410 if the batch itself has changed their items. [Retry safely](../guarantees.md#retry-safely) has the details. |
 | `If-Match` | One or more versions from `ETag`, with their quotes. The request fails with 412 unless the item has one of these versions. `*` matches any version. |
 | `KVS-Map-Version` | The version of the [cluster map](#get-v1metadata) that the client has. If there is a newer map, the response names its version in the same header. Only clients that route requests themselves need it, so the methods below do not list it. |
 

@@ -75,11 +75,15 @@ static enum forms_outcome run(struct fixture *f, struct forms forms, struct kvs_
     outcome = forms_apply(&f->arena, parsed, value, TEXT_UNKNOWN, f->size_max, &f->result);
     if (outcome != FORMS_TOO_COSTLY && !f->lacks_memory) {
         struct forms_result again;
+        enum text_state examined;
 
         assert_int_equal(
             forms_apply(&f->arena, parsed, value, f->result.state, f->size_max, &again), outcome);
         assert_true(kvs_slice_eq(again.patched, f->result.patched));
         assert_true(kvs_slice_eq(again.selected, f->result.selected));
+        examined = forms_examine(f->arena.host, value);
+        assert_true(examined == TEXT_UNKNOWN || f->result.state == TEXT_UNKNOWN ||
+                    examined == f->result.state);
     }
     return outcome;
 }

@@ -154,7 +154,13 @@ enum verdict admit(struct storage *s, struct ticket *t, uint64_t size, struct kv
 
 enum verdict admit_together(struct storage *s, uint64_t size)
 {
-    return account_can_free(&s->account, 0) ? WAIT : ask_thoroughly(s, size);
+    enum verdict verdict = account_can_free(&s->account, 0) ? WAIT : ask_thoroughly(s, size);
+
+    /* The items would fit, but not the work on all of them at once. */
+    if (verdict == REFUSED && account_ask(&s->account, FOR_RESTORE, size) == GRANTED) {
+        return WAIT;
+    }
+    return verdict;
 }
 
 void admit_end(struct storage *s, struct ticket *t)

@@ -106,8 +106,7 @@ struct ticket {
  * again. Any other result is for write_batch.verdict, and admit_end has to follow the write. */
 enum verdict admit(struct storage *s, struct ticket *t, uint64_t size, struct kvs_task *task);
 void admit_end(struct storage *s, struct ticket *t);
-/* One verdict for several writes, so that a batch is not stored in part. WAIT: there are caches
- * that can make room, so each write needs `admit`. On any loop. */
+/* One verdict for several writes, so that a batch is not stored in part. WAIT: caches can make room, or the writes fit only one after the other, so each write needs `admit`. On any loop. */
 enum verdict admit_together(struct storage *s, uint64_t size);
 /* Lets the writes go on that have room now, or no prospect of it; all, once the loop ends. */
 void admit_wake(struct loop *l);

@@ -440,6 +440,14 @@ void problem_of(const struct write_op *op, uint64_t limit, struct kvs_problem *r
         }
     } else if (op->result == WRITE_TOO_LARGE || op->result == WRITE_NO_ROOM) {
         ret->limit = limit;
+        if (op->result == WRITE_NO_ROOM && op->kind != WRITE_GET && op->unread != NULL) {
+            *ret_detail = "the item was not changed, because its value does not fit into the "
+                          "response: send fewer operations, or raise max_bytes";
+        }
+    } else if (op->result == WRITE_FORGOTTEN && op->kind == WRITE_GET) {
+        ret->outcome = KVS_OUTCOME_NONE;
+        *ret_detail = "the first attempt of this batch has read the item and then changed it, and "
+                      "the former value is no longer known. A transaction would have remembered it";
     } else if ((op->result == WRITE_BAD_INDEX || op->result == WRITE_PATCH_FAILED ||
                 op->result == WRITE_HELD) &&
                op->detail != NULL) {

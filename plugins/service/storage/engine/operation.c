@@ -302,6 +302,18 @@ static int room_take(_Atomic int64_t *room, int64_t n)
     return 0;
 }
 
+/* A batch that takes most of the memory for responses would not fit if it were repeated. Its client has to ask for the remaining items in another request. */
+static uint32_t lack_of(const struct partition *p, const struct write_batch *wb,
+                        const struct write_op *op)
+{
+    uint64_t own = atomic_load_explicit(wb->reserved_bytes, memory_order_relaxed);
+
+    if (op->kind != WRITE_GET || op->unread != NULL || wb->atomic) {
+        return WRITE_BUSY;
+    }
+    return own > p->host->budget->taken(KVS_FOR_OUTPUT) / 2 ? WRITE_NO_ROOM : WRITE_BUSY;
+}
+
 /* Copies a value for the response into op->got. Returns WRITE_NONE, or why that is impossible. */
 static uint32_t value_return(const struct partition *p, const struct write_batch *wb,
                              struct write_op *op, struct kvs_slice value)
@@ -320,7 +332,7 @@ static uint32_t value_return(const struct partition *p, const struct write_batch
                        wb->reservation->bytes + result_bytes(value.len), 0)) {
         (void)atomic_fetch_add_explicit(wb->room, size, memory_order_relaxed);
         (void)atomic_fetch_add_explicit(wb->node_room, size, memory_order_relaxed);
-        return WRITE_BUSY;
+        return lack_of(p, wb, op);
     }
     op->got.value = kvs_slice(kvs_arena_strdup(wb->arena, value), value.len);
     return op->got.value.ptr == NULL ? WRITE_NO_MEMORY : WRITE_NONE;
@@ -343,6 +355,9 @@ static uint32_t op_get(struct partition *p, const struct write_batch *wb, struct
         return refusal;
     }
     p->work += v->value.len / WRITE_WORK_SIZE;
+    if (op->unread != NULL) {
+        op->version = item.version; /* for op_is_unchanged */
+    }
     if (selected.ptr != NULL) {
         op->selected = v->value;
     }
@@ -506,6 +521,9 @@ uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, st
     if (KVS_UNLIKELY(p->holds != NULL) && op_is_held(p, op, UINT64_MAX)) {
         return op_held(wb, op);
     }
+    if (op->unread != NULL && op->kind != WRITE_GET && *op->unread != WRITE_NONE) {
+        return *op->unread;
+    }
     op->must_fit = (op->kind == WRITE_PUT || op->kind == WRITE_PATCH) && !p->conf.limits.is_copy;
     if (op->kind == WRITE_GET) {
         get_count(p, it);
@@ -567,15 +585,22 @@ uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write
                              : op_get(p, wb, op, it, kvs_slice(NULL, 0));
 }
 
-void op_select_again(struct partition *p, const struct write_batch *wb, struct write_op *op)
+int op_is_unchanged(struct partition *p, const struct write_op *op)
 {
     const struct item *it = op_present(p, op, kvs_now_ms(p->host));
     struct version version = it == NULL ? (struct version){0} : item_version(p, it);
+
+    return it != NULL && version.epoch == op->version.epoch && version.offset == op->version.offset;
+}
+
+void op_select_again(struct partition *p, const struct write_batch *wb, struct write_op *op)
+{
+    const struct item *it = op_present(p, op, kvs_now_ms(p->host));
     uint32_t result = op->result;
     struct evaluation e;
 
     op->result = WRITE_FORGOTTEN;
-    if (version.epoch != op->version.epoch || version.offset != op->version.offset) {
+    if (it == NULL || !op_is_unchanged(p, op)) {
         return;
     }
     if (evaluation_init(&e, p, &(struct forms){.select = op->forms->select}, it) == WRITE_NONE &&

@@ -210,7 +210,7 @@ enum write_result {
     WRITE_UNMATCHED,    /* the value does not pass forms->where; `version` is the current one */
     WRITE_PATCH_FAILED, /* the patch does not fit the value; see `detail` */
     WRITE_TOO_COSTLY,   /* the forms need too much work for this value */
-    WRITE_FORGOTTEN,    /* a repeated patch has lost its selection; never stored */
+    WRITE_FORGOTTEN,    /* a repeated patch or get has lost its value; never stored */
     WRITE_TRACED,       /* it was not executed, because it may be a repetition; never stored */
     WRITE_HELD,         /* T7: an intent holds the item; see `detail` */
     WRITE_CHECKED,      /* the conditions of a check hold */
@@ -277,6 +277,8 @@ struct write_op {
     enum text_state text_state; /* of the value of a put */
     uint32_t sets_expiry;
     uint32_t upserts; /* D1: for `forms`, a missing item counts as {} */
+    /* J16: if a request gets an item and then changes it, those operations share this place, which has the reason why the get lacks its value, or WRITE_NONE. Otherwise it is NULL. */
+    uint32_t *unread;
 };
 
 static inline int op_only_reads(const struct write_op *op)

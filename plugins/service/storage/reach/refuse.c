@@ -48,6 +48,10 @@ struct kvs_problem write_problem(int rc, int begun, const char **ret_detail)
          0,
          "writes with acks=none arrive faster than the disk can write them: nothing was written",
          {.status = 429, .code = "too_many", .retryable = 1, .retry_after_ms = 100}},
+        {KVS_ETOOMANY,
+         0,
+         KVS_DETAIL_NO_ROOM,
+         {.status = 503, .code = "busy", .retryable = 1, .retry_after_ms = 200}},
         {KVS_ENOREPLICAS,
          0,
          "fewer replicas are in sync than min_in_sync_replicas requires: nothing was written. "

@@ -2,6 +2,8 @@
 """One caller's large values stay its own trouble."""
 import contextlib
 import json
+import socket
+import struct
 
 import pytest
 import resp
@@ -76,6 +78,20 @@ def test_stalled_uploads_give_way(server, stack):
     stall(stack, server.ports["resp"], [command[:200_000]], 3)
     until("they hold memory", lambda: server.metric(RESERVED) > 30 * MIB)
     assert server.redis()("SET", "new", body) == "OK"
+
+
+def test_connections_that_are_reset_give_their_memory_back(server):
+    command = resp.encode(["SET", "new", b"y" * 900_000])
+    r = server.redis()
+    clients = r("CLIENT", "LIST").count(b"\n")
+    for _ in range(10):
+        with socket.create_connection(("127.0.0.1", server.ports["resp"])) as sock:
+            sock.setsockopt(
+                socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
+            )
+            sock.sendall(command[:-100])
+    until("they are closed", lambda: r("CLIENT", "LIST").count(b"\n") == clients)
+    until("all is released", lambda: server.metric(RESERVED) == 0)
 
 
 def test_full_server_reads_its_largest_item(start):

@@ -2,11 +2,12 @@
  *
  * Shared by the files for batches: the state of a batch request.
  *
- *   batch.c         sends the operations to their partitions
- *   batch_read.c    parses operations
- *   batch_groups.c  sorts them by partition
- *   batch_away.c    operations for partitions that other servers lead
- *   batch_answer.c  writes the results
+ *   batch.c           sends the operations to their partitions
+ *   batch_read.c      parses operations
+ *   batch_rewrites.c  links the gets of an item with its later writes
+ *   batch_groups.c    sorts the operations by partition
+ *   batch_away.c      operations for partitions that other servers lead
+ *   batch_answer.c    writes the results
  *
  * A batch may have 10,000 operations. Parsing, writing and rendering are divided into slices, one
  * in each round of the event loop, so that other requests do not wait long.
@@ -160,6 +161,9 @@ void transaction_of_batch(struct batch_request *b, const struct table *t);
 /* Used only between servers. */
 #define BATCH_HASH_ARG  "idempotency_hash"
 #define BATCH_SHAPE_ARG "shape_size"
+
+/* batch_rewrites.c. Sets write_op.unread. Returns 0 or KVS_ENOMEM. */
+int rewrites_link(struct batch_request *b);
 
 /* batch_groups.c. Takes the shape off the body of a forwarded group, if it has one. Returns 0 or
  * KVS_EINVAL. */

@@ -145,16 +145,16 @@ static size_t least_size(const struct operation *o)
 
 /* Writes the result of one operation. If a get does not fit into the response, writes an error
  * instead: the engine has limited the size of the values, but they grow when they are converted to
- * JSON. */
+ * JSON. J16: a value that the batch has overwritten is written anyway. */
 static void render_one(struct batch_request *b, struct kvs_buf *out, struct operation *o)
 {
     static const struct write_op NO_ROOM = {.kind = WRITE_GET, .result = WRITE_NO_ROOM};
-    int is_get = o->op.kind == WRITE_GET;
+    int must_fit = o->op.kind == WRITE_GET && o->op.unread == NULL;
     size_t len = out->len;
 
-    if (!is_get || len + b->values_bytes + least_size(o) <= b->max_bytes) {
+    if (!must_fit || len + b->values_bytes + least_size(o) <= b->max_bytes) {
         render_result(b, out, o);
-        if (!is_get || out->len + b->values_bytes + o->value.len <= b->max_bytes) {
+        if (!must_fit || out->len + b->values_bytes + o->value.len <= b->max_bytes) {
             b->values_bytes += o->value.len;
             return;
         }

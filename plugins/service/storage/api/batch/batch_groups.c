@@ -220,6 +220,7 @@ int groups_make(struct batch_request *b, const struct table *t)
              : b->shape.len > 0 ? places_read(b, t)
                                 : places_count(b, t);
     }
+    rc = rc != 0 ? rc : rewrites_link(b);
     rc = rc != 0 ? rc : b->loops == NULL ? KVS_ENOMEM : sorting_begin(b, t, &s);
     if (rc == 0) {
         sorting_end(b, t, &s, 0);

@@ -205,16 +205,19 @@ public final class Batch {
 
     /**
      * Returns the operations by leader. A repetition must have the same requests, even if leaders
-     * have moved, so with a key they are by partition; -1 stands for the whole batch. See
-     * "Repeating a batch" in sdk/client/protocol.md.
+     * have moved, so with a key they are by partition; -1 stands for the whole batch. They are also
+     * by partition if the batch reads and writes. See "Repeating a batch" in
+     * sdk/client/protocol.md.
      */
     private Map<Object, List<Operation>> divide(String key) {
         table.session.loadMap(table.timeout, deadline);
         ClusterMap.Layout layout = table.session.map.layout(table.name);
         Map<Object, List<Operation>> parts = new HashMap<>();
+        long reads = operations.stream().filter(Operation::onlyReads).count();
+        boolean byLeader = key == null && (reads == 0 || reads == operations.size());
         for (Operation operation : operations) {
             byte[] routingKey = operation.routingKey();
-            Object place = key == null ? layout.destination(routingKey) : layout.root(routingKey);
+            Object place = byLeader ? layout.destination(routingKey) : layout.root(routingKey);
             parts.computeIfAbsent(place, any -> new ArrayList<>()).add(operation);
         }
         boolean canDivide = layout.seed() != null;
