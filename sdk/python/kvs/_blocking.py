@@ -106,8 +106,9 @@ class BlockingConnection(Connection):
         while rest:
             rest = rest[await self._perform(self.deadline, self._socket.send, rest) :]
 
-    async def receive(self) -> bytes:
-        data = await self._perform(self.deadline, self._socket.recv, RECEIVE_SIZE)
+    async def receive(self, expected: int) -> bytes:
+        size = RECEIVE_SIZE if expected < RECEIVE_SIZE else min(expected, 1 << 20)
+        data = await self._perform(self.deadline, self._socket.recv, size)
         if not data:
             self._check_not_aborted()  # that would not be the end of a response
         return data

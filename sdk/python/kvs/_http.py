@@ -21,12 +21,13 @@ class ResponseTooLarge(ProtocolError):
 class ResponseReader:
     """Reads one response.
 
-    receive   returns the next bytes, and none at the end of the connection
+    receive   returns the next bytes, and none at the end of the connection. It is
+              told how many are expected
     limit     maximum size of the body
     reusable  set by `read`: the connection can serve another request
     """
 
-    def __init__(self, receive: Callable[[], Awaitable[bytes]], limit: int) -> None:
+    def __init__(self, receive: Callable[[int], Awaitable[bytes]], limit: int) -> None:
         self._receive = receive
         self._limit = limit
         self._buffer = b""
@@ -55,8 +56,8 @@ class ResponseReader:
         self.reusable = keeps and not self._buffer
         return Reply.from_response(status, headers, body)
 
-    async def _receive_more(self) -> bytes:
-        data = await self._receive()
+    async def _receive_more(self, expected: int = 0) -> bytes:
+        data = await self._receive(expected)
         if not data:
             raise ProtocolError(
                 "the connection was closed before the response was complete"
@@ -78,7 +79,7 @@ class ResponseReader:
         # A buffer that grows would copy a large body several times.
         pieces, missing = [self._buffer], size - len(self._buffer)
         while missing > 0:
-            pieces.append(await self._receive_more())
+            pieces.append(await self._receive_more(missing))
             missing -= len(pieces[-1])
         data = b"".join(pieces)
         data, self._buffer = data[:size], data[size:]
@@ -96,7 +97,7 @@ class ResponseReader:
 
     async def _read_rest(self) -> bytes:
         rest = bytearray(self._buffer)
-        while len(rest) <= self._limit and (data := await self._receive()):
+        while len(rest) <= self._limit and (data := await self._receive(0)):
             rest += data
         self._buffer = bytes(rest)
         return await self._read_exactly(len(rest))

@@ -102,7 +102,7 @@ class Connection(ABC):
         """Sends all of the data."""
 
     @abstractmethod
-    async def receive(self) -> bytes:
+    async def receive(self, expected: int) -> bytes:
         """Returns the next bytes, and none at the end of the connection."""
 
     @abstractmethod

@@ -101,7 +101,7 @@ class StreamConnection(Connection):
             raise ConnectionResetError("the server has closed the connection")
         self._transport.write(data)
 
-    async def receive(self) -> bytes:
+    async def receive(self, expected: int) -> bytes:
         receiver = self._receiver
         time_left(self.deadline)
         while not receiver.data and not receiver.has_ended:

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import base64
+import functools
 import json
 import os
 import re
@@ -188,8 +189,9 @@ class Item(Generic[V]):
         if self._model is not None and self.data is not None:
             place = f"in the item {self.key!r}, {self._model.__name__}"
             value = _types.read(self._model, plain_of(self), place)
-        elif "data" in row and "key" in row and row["content_type"] == JSON:
-            value = from_json(row["data"])  # a key that is text is not a long one
+        elif "data" in row and "key" in row:  # a key that is text is not a long one
+            data, kind = row["data"], row["content_type"]
+            value = from_json(data) if kind == JSON else decode(data, kind or "")
         elif (data := without_long_key(self)) is not None:
             value = decode(data, self.content_type)
         return value  # type: ignore[no-any-return]
@@ -271,6 +273,7 @@ def encode_body(verb: str, body: Any) -> Tuple[bytes, str]:
     return encode(body, None)
 
 
+@functools.lru_cache(64)
 def value_kind(content_type: str) -> str:
     """Returns what values of this type are decoded as: "json", "text" or "bytes"."""
     media_type = content_type.partition(";")[0].strip().lower()
