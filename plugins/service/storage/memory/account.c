@@ -11,6 +11,8 @@
 #define LARGE_WRITE    (1u << 20) /* a smaller one is admitted whenever the server is not full */
 #define SMALL_REMOVAL  (8u << 20) /* is never refused */
 #define ALLOCATOR_PART 16u
+#define PROGRAM_PART   24u
+#define PROGRAM_SIZE   (24u << 20)
 #define URGENT_MAX     50 /* percent by which caches shrink at a time above the limit */
 
 #define STILL_NS_MAX   UINT64_C(2000000000) /* of a wait, without progress */
@@ -46,6 +48,12 @@ static void sum_change(_Atomic uint64_t *sum, uint64_t from, uint64_t to)
 
 /* ---- figures --------------------------------------------------------------------------------- */
 
+/* What is left to the program itself. A small server cannot spare all of that. */
+static uint64_t program_of(uint64_t used)
+{
+    return smaller(used / PROGRAM_PART, PROGRAM_SIZE);
+}
+
 static struct balance balance_of(const struct account *a)
 {
     struct balance b = {.marks = marks_of(account_limit(a), sum_read(&a->container))};
@@ -62,7 +70,7 @@ static struct balance balance_of(const struct account *a)
     b.writing = claimed + sum_read(&a->flight) + leaving;
     /* Caches shrink before the limit, which leaves room for what the allocator adds. */
     b.occupied = b.working + (cached == 0 ? b.used / ALLOCATOR_PART : 0);
-    b.lasting = left_of(b.marks.ceiling, b.occupied);
+    b.lasting = left_of(b.marks.ceiling, b.occupied + (cached == 0 ? program_of(b.used) : 0));
     b.room = larger(b.lasting, left_of(b.marks.reserve, claimed + procedures));
     b.is_full =
         b.used > b.marks.refuse + forgotten + smaller(b.yielding + leaving, b.marks.overdraft);
