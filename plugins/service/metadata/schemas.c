@@ -84,7 +84,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "integer}] (The last eight, newest first.), serves?: {procedure: string, as: string} "
      "(For a Redis database: its number, or channels. Not in the map.), "
      "unchecked_from?: integer (The indexes from this id on are new. Each is dropped if a stored "
-     "item does not fit it.), refused_indexes?: [{name: string, reason: string}] (The last four "
+     "item does not fit it.), unchecked_changes?: [object] (What else is undone then.), "
+     "refused_indexes?: [{name: string, reason: string}] (The last four "
      "that were dropped for that reason.), "
      "partitions: " SPEC "}"},
     {"Portion",

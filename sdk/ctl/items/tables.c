@@ -408,6 +408,26 @@ static enum outcome replicas_follow(struct ctl *ctl, const json_t *table)
                             plural(ctl, factor, "replica", "replicas"), needed));
 }
 
+/* All indexes of a change are refused together. The table names the one that is the cause first. */
+static enum outcome indexes_refused(struct ctl *ctl, const char *index, const char *detail)
+{
+    const char *table = ctl->line.words[0], *other;
+    const json_t *described = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", table));
+    const json_t *cause = json_array_get(json_object_get(described, "refused_indexes"), 0);
+    size_t at = 0;
+
+    while ((other = option_next(ctl, "add-index", &at)) != NULL) {
+        if (kvs_slice_eq_str(kvs_slice(other, strcspn(other, ":")), s_of(cause, "name"))) {
+            index = other;
+            detail = textf(ctl, "the index '%s' was not added, because %s", s_of(cause, "name"),
+                           s_of(cause, "reason"));
+        }
+    }
+    (void)fail(ctl, REFUSED, "%s. The change was undone. To list all such items:", detail);
+    return advise(ctl, "kvsctl items query %s %s --left-out", quoted(ctl, table),
+                  quoted(ctl, index));
+}
+
 /* Waits until the added indexes are built, or dropped because an item does not fit. */
 static enum outcome indexes_await(struct ctl *ctl)
 {
@@ -415,16 +435,15 @@ static enum outcome indexes_await(struct ctl *ctl)
     enum outcome how = DONE;
     size_t at = 0;
 
-    while (!option_set(ctl, "no-wait") && (index = option_next(ctl, "add-index", &at)) != NULL) {
+    while (how == DONE && !option_set(ctl, "no-wait") &&
+           (index = option_next(ctl, "add-index", &at)) != NULL) {
         const char *name = textf(ctl, "%.*s", (int)strcspn(index, ":"), index);
         struct kvs_result *r;
 
         if (kvs_table_add_index(ctl->client, table, name, NULL, 0, &r) == 0) {
             /* It is built. */
         } else if (strcmp(r->problem, "index_refused") == 0) {
-            how = fail(ctl, REFUSED, "%s. To list all such items:", r->detail);
-            (void)advise(ctl, "kvsctl items query %s %s --left-out", quoted(ctl, table),
-                         quoted(ctl, index));
+            how = indexes_refused(ctl, index, r->detail);
         } else {
             ctl->act = textf(ctl, "%s was changed", table);
             how = fail_result(ctl, r);

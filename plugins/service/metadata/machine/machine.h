@@ -248,7 +248,8 @@ int procedure_note(struct meta_work *w, const json_t *cmd);
 void procedures_save(const struct meta_state *s, json_t *root);
 int procedures_load(struct meta_state *s, const json_t *root);
 /* index_checks.c. The first is for table.alter, before the table gets `spec`. */
-void index_checks_alter(struct meta_table *t, const struct meta_spec *spec, int checks_new);
+void index_checks_alter(struct meta_table *t, const struct meta_spec *spec, uint32_t next_id,
+                        int checks_new);
 int index_pass(struct meta_work *w, const json_t *cmd);
 int index_refuse(struct meta_work *w, const json_t *cmd);
 int index_checks_load(const json_t *o, struct meta_table *t);

@@ -173,7 +173,8 @@ static int definition_take(json_t *view, struct meta_table *t)
     static const char *const FACTS[] = {
         "id",           "ttl_ms",   "state",   "created_at",     "hash",           "alter_count",
         "altered_at",   "first_id", "roots",   "split_at",       "formers",        "rename_count",
-        "former_names", "copy_for", "filling", "unchecked_from", "refused_indexes"};
+        "former_names", "copy_for", "filling", "unchecked_from", "refused_indexes",
+"unchecked_changes"};
     const char *seed = command_text(json_object_get(view, "hash"), "seed", 20);
     uint64_t id = 0;
     json_t *settings;
@@ -216,6 +217,7 @@ static int table_take(struct meta_state *s, const json_t *o, const struct cast *
     if (rc != 0 || read.id == 0 || read.id >= next_id || state_table_by_id(s, read.id) != NULL ||
         json_array_size(partitions) != read.spec.partitions || s->table_count == META_TABLE_MAX ||
         (s->table_count > 0 && strcmp(s->tables[s->table_count - 1]->name, read.name) >= 0)) {
+        json_decref(read.index_checks.changes);
         return KVS_EINVAL;
     }
     t = state_must_alloc(s, sizeof *t);

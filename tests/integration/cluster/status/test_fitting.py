@@ -39,12 +39,13 @@ def test_index_stays_only_if_all_items_fit(c, keys):
     assert status != 0 and r"odd\x0a\xff" in " ".join(said.split()), said
     await_checks(s, table)
     described = s.must("GET", f"/v1/tables/{table}")
-    assert [index["name"] for index in described["indexes"]] == ["n"]
-    assert [index["name"] for index in described["refused_indexes"]] == ["zip"]
+    assert described["indexes"] == []
+    assert [index["name"] for index in described["refused_indexes"]] == ["zip", "n"]
     assert s.ask("GET", f"/v1/tables/{table}/indexes/zip/items")[0] == 409
 
     s.must("PUT", f"/v1/tables/{table}/items/odd%0A%FF", {"zip": "7"})
-    assert s.ctl("tables", "change", table, "--add-index", ZIP)[0] == 0
+    both = "--add-index", ZIP, "--add-index", "n:number:/n"
+    assert s.ctl("tables", "change", table, *both)[0] == 0
     await_checks(s, table)
     assert "refused_indexes" not in s.must("GET", f"/v1/tables/{table}")
     assert (
