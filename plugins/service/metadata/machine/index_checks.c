@@ -377,6 +377,35 @@ json_t *index_checks_save(const struct meta_table *t, json_t *take_o)
     return take_o;
 }
 
+int index_checks_inherit(const json_t *saved, struct meta_spec *spec, uint32_t *next_id,
+                         struct meta_index_checks *ret)
+{
+    const json_t *changes = json_object_get(saved, "unchecked_changes"), *change;
+    uint64_t highest = 0;
+    size_t k;
+
+    for (uint32_t i = 0; i < spec->index_count; i++) {
+        uint64_t id = number_at(json_array_get(json_object_get(saved, "indexes"), i), "id");
+
+        spec->indexes[i].id = (uint32_t)id;
+        if (id == 0 || index_by_id(spec, id) != &spec->indexes[i]) {
+            return KVS_EINVAL;
+        }
+        highest = id > highest ? id : highest;
+    }
+    json_array_foreach(changes, k, change)
+    {
+        highest = number_at(change, "to") > highest ? number_at(change, "to") : highest;
+    }
+    if (highest > INT32_MAX) {
+        return KVS_EINVAL;
+    }
+    *next_id = (uint32_t)highest + 1;
+    ret->unchecked_from = first_from(spec, number_at(saved, "unchecked_from"));
+    changes_set(ret, spec, json_deep_copy(changes));
+    return 0;
+}
+
 int index_checks_load(const json_t *o, struct meta_table *t)
 {
     const json_t *list = json_object_get(o, "refused_indexes");

@@ -250,6 +250,10 @@ int procedures_load(struct meta_state *s, const json_t *root);
 /* index_checks.c. The first is for table.alter, before the table gets `spec`. */
 void index_checks_alter(struct meta_table *t, const struct meta_spec *spec, uint32_t next_id,
                         int checks_new);
+/* For the copy of a table that was saved during a check. Gives the indexes of `spec` their saved
+ * ids, and fills in *ret, which must be empty. Returns 0 or KVS_EINVAL. */
+int index_checks_inherit(const json_t *saved, struct meta_spec *spec, uint32_t *next_id,
+                         struct meta_index_checks *ret);
 int index_pass(struct meta_work *w, const json_t *cmd);
 int index_refuse(struct meta_work *w, const json_t *cmd);
 int index_checks_load(const json_t *o, struct meta_table *t);

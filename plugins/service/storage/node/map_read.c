@@ -157,6 +157,7 @@ static void read_copy(struct table *t, const char *copy_for)
         t->limits.max_value_bytes = KVS_VALUE_SIZE_MAX;
         t->limits.max_items = t->limits.max_bytes = 0;
         t->limits.evicts = t->limits.syncs_later = 0;
+        t->unchecked_from = 0; /* J15: the check waits until all items are there */
     }
 }
 

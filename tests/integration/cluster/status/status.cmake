@@ -4,6 +4,7 @@ if(TARGET consensus-raft AND TARGET service-backup AND TARGET transport-resp AND
   kvs_pytest(defaults test_defaults.py)
   kvs_pytest(files test_files.py LABELS short threads)
   kvs_pytest(fitting test_fitting.py)
+  kvs_pytest(refused_changes test_refused_changes.py)
   kvs_pytest(leaks test_leaks.py)
   kvs_pytest(plugins test_plugins.py test_databases.py)
   kvs_pytest(quorum test_quorum.py)
