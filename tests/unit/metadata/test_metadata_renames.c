@@ -134,6 +134,32 @@ static void test_rename__many_times__keeps_the_last_names(void **state)
     assert_string_equal(state_table(&w->s, "n11")->former_names[FORMER_NAME_MAX - 1].name, "n3");
 }
 
+static uint32_t shown(struct metadata_world *w, const char *name, uint32_t epoch)
+{
+    return renewals_apply(&state_table(&w->s, name)->renewals, epoch);
+}
+
+/* The table 1 keeps returning to a name that no other table has had. */
+static void test_rename__more_renewals_than_are_kept__no_version_falls(void **state)
+{
+    struct metadata_world *w = *state;
+    uint32_t first = epoch_of(w, "t"), away = 0, before = 0;
+
+    w->rules = KVS_LEVEL_OWN_VERSIONS;
+    for (int i = 0; i < 3 * (int)RENEWAL_COUNT_MAX; i++) {
+        assert_int_equal(metadata_run(w, BEGIN(SIDE(1, "n%d")), i), 0);
+        assert_int_equal(step(w, "commit", w->s.renaming.version), 0);
+        away = i == 0 ? epoch_of(w, "n0") : away;
+        reload(w);
+        assert_int_equal(metadata_run(w, BEGIN(SIDE(1, "t"))), 0);
+        assert_int_equal(step(w, "commit", w->s.renaming.version), 0);
+        reload(w);
+        assert_int_equal(shown(w, "t", first), first);
+        assert_true(shown(w, "t", away) > away && shown(w, "t", away) >= before);
+        before = shown(w, "t", away);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, metadata_teardown)
 
 int main(void)
@@ -145,6 +171,7 @@ int main(void)
         TEST(test_rename__partition_without_leader__does_not_commit),
         TEST(test_rename__wrong_sides__are_rejected),
         TEST(test_rename__many_times__keeps_the_last_names),
+        TEST(test_rename__more_renewals_than_are_kept__no_version_falls),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

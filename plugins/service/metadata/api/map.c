@@ -132,7 +132,7 @@ static json_t *dated_view(const struct meta_table *t)
     json_t *o = table_view(t);
     int hides_copy = t->rename_count > 0 && json_object_get(o, "former_names") == NULL;
 
-    o = names_save(t, o);
+    o = renewals_save(t, names_save(t, o));
     if (hides_copy && json_object_set_new(json_array_get(json_object_get(o, "former_names"), 0),
                                           "hidden", json_true()) != 0) {
         json_decref(o);

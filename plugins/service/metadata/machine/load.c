@@ -600,6 +600,7 @@ static int load_rest(struct meta_state *s, const json_t *root)
         rc = load_u64(root, "dropped_epoch", UINT32_MAX, &dropped_epoch);
         s->dropped_epoch = rc == 0 ? (uint32_t)dropped_epoch : 0;
     }
+    rc = rc != 0 ? rc : used_names_load(s, root);
     if (rc == 0 && json_object_get(root, "unclean_elections") != NULL) {
         rc = load_u64(root, "unclean_elections", INT64_MAX, &s->unclean_elections);
     }

@@ -207,6 +207,11 @@ int rename_commit(struct meta_work *w, const json_t *cmd);
 int rename_abort(struct meta_work *w, const json_t *cmd);
 int renaming_load(struct meta_state *s, const json_t *o); /* o: from renaming_json, or NULL */
 int names_load(const json_t *o, struct meta_table *t);    /* what names_save has added */
+int renewals_load(const json_t *o, struct meta_table *t);
+/* N3: the table is about to be deleted or renamed. */
+void name_give_up(struct meta_work *w, const struct meta_table *t);
+void used_names_save(const struct meta_state *s, json_t *root);
+int used_names_load(struct meta_state *s, const json_t *root);
 void table_remove(struct meta_state *s, uint32_t at); /* state.c; `at` is its index in s->tables */
 void table_remove_id(struct meta_state *s, uint32_t id);
 /* restore/commands.c */

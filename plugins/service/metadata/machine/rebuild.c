@@ -170,11 +170,13 @@ static int partition_take(const json_t *v, const struct cast *cast, struct meta_
 /* Reads what table_view has written. */
 static int definition_take(json_t *view, struct meta_table *t)
 {
+    /* clang-format off */
     static const char *const FACTS[] = {
-        "id",           "ttl_ms",   "state",   "created_at",     "hash",           "alter_count",
-        "altered_at",   "first_id", "roots",   "split_at",       "formers",        "rename_count",
-        "former_names", "copy_for", "filling", "unchecked_from", "refused_indexes",
-"unchecked_changes"};
+        "id", "ttl_ms", "state", "created_at", "hash", "alter_count", "altered_at", "first_id",
+        "roots", "split_at", "formers", "rename_count", "former_names", "leaving_epochs",
+        "renewals", "copy_for", "filling", "unchecked_from", "unchecked_changes",
+        "refused_indexes"};
+    /* clang-format on */
     const char *seed = command_text(json_object_get(view, "hash"), "seed", 20);
     uint64_t id = 0;
     json_t *settings;

@@ -10,8 +10,10 @@
  *
  * One renaming runs at a time. The last two commands name it by its version, so one that comes late
  * has no effect on a later attempt. */
+#include <sodium.h>
 #include <stdlib.h>
 
+#include "kvs/batch.h"
 #include "machine.h"
 
 const struct meta_table *state_table_of(const struct meta_state *s, uint64_t id)
@@ -129,6 +131,46 @@ int rename_abort(struct meta_work *w, const json_t *cmd)
     return 0;
 }
 
+static uint32_t name_bit(const char *name)
+{
+    return kvs_crc32c(0, name, strlen(name)) % (8 * USED_NAMES_SIZE);
+}
+
+void name_give_up(struct meta_work *w, const struct meta_table *t)
+{
+    uint32_t bit = name_bit(t->name);
+
+    if (w->level >= KVS_LEVEL_OWN_VERSIONS && !state_is_copy(t)) {
+        w->s->used_names[bit / 8] |= (uint8_t)(1u << bit % 8);
+    }
+}
+
+/* N3: the table has just got its name, and a new epoch. If it has had that name before, clients may
+ * hold its versions of that time, which no later holder of the name has repeated. Those stay. */
+static void versions_renew(const struct meta_state *s, struct meta_table *t)
+{
+    struct renewal fresh = {.to = table_highest_epoch(t)};
+    struct renewals *r = &t->renewals;
+    uint32_t bit = name_bit(t->name);
+
+    memmove(t->leaving_epochs + 1, t->leaving_epochs,
+            sizeof t->leaving_epochs - sizeof *t->leaving_epochs);
+    t->leaving_epochs[0] = fresh.to;
+    if ((s->used_names[bit / 8] >> bit % 8 & 1) == 0) {
+        return;
+    }
+    for (uint32_t i = FORMER_NAME_MAX; i-- > 0;) {
+        if (strcmp(t->former_names[i].name, t->name) == 0) {
+            fresh.from = t->leaving_epochs[i];
+        }
+    }
+    if (r->count == RENEWAL_COUNT_MAX) { /* one that covers both of the oldest replaces them */
+        r->all[1].from = r->all[0].from < r->all[1].from ? r->all[0].from : r->all[1].from;
+        memmove(r->all, r->all + 1, --r->count * sizeof *r->all);
+    }
+    r->all[r->count++] = fresh;
+}
+
 static void name_set(const struct meta_work *w, struct meta_table *t, const char *name)
 {
     struct former_name *names = t->former_names;
@@ -162,6 +204,7 @@ int rename_commit(struct meta_work *w, const json_t *cmd)
     }
     for (uint32_t i = 0; i < count; i++) {
         tables[i] = state_own(s, state_table_by_id(s, r.sides[i].table));
+        name_give_up(w, tables[i]);
         epoch = table_highest_epoch(tables[i]);
         s->dropped_epoch = epoch > s->dropped_epoch ? epoch : s->dropped_epoch;
     }
@@ -174,6 +217,9 @@ int rename_commit(struct meta_work *w, const json_t *cmd)
         name_set(w, tables[i], r.sides[i].name);
         table_epochs_raise(w, tables[i], epoch);
         KVS_DASSERT(s->host, "N3", table_leads_above(tables[i], epoch));
+        if (w->level >= KVS_LEVEL_OWN_VERSIONS) {
+            versions_renew(s, tables[i]);
+        }
         tables[i]->changed = s->version + 1;
         epoch = table_highest_epoch(tables[i]);
     }
@@ -251,6 +297,77 @@ int names_load(const json_t *o, struct meta_table *t)
             return KVS_ECORRUPT;
         }
         memcpy(t->former_names[i].name, name, strlen(name));
+    }
+    return 0;
+}
+
+json_t *renewals_save(const struct meta_table *t, json_t *take_o)
+{
+    json_t *epochs, *list;
+    int rc = 0;
+
+    if (t->leaving_epochs[0] == 0) {
+        return take_o;
+    }
+    epochs = json_array();
+    list = json_array();
+    for (uint32_t i = 0; i < FORMER_NAME_MAX && t->leaving_epochs[i] != 0; i++) {
+        rc |= json_array_append_new(epochs, json_integer(t->leaving_epochs[i]));
+    }
+    for (const struct renewal *r = t->renewals.all; r < t->renewals.all + t->renewals.count; r++) {
+        rc |= json_array_append_new(
+            list, json_pack("{s:I, s:I}", "from", (json_int_t)r->from, "to", (json_int_t)r->to));
+    }
+    rc |= json_object_set_new(take_o, "leaving_epochs", epochs);
+    rc |= json_object_set_new(take_o, "renewals", list);
+    if (rc != 0) {
+        json_decref(take_o);
+    }
+    return rc != 0 ? NULL : take_o;
+}
+
+int renewals_load(const json_t *o, struct meta_table *t)
+{
+    const json_t *epochs = json_object_get(o, "leaving_epochs");
+    const json_t *list = json_object_get(o, "renewals");
+
+    for (uint32_t i = 0; i < FORMER_NAME_MAX; i++) {
+        t->leaving_epochs[i] = (uint32_t)json_integer_value(json_array_get(epochs, i));
+    }
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        uint64_t from = 0, to = 0;
+
+        if (i == RENEWAL_COUNT_MAX ||
+            command_u64(json_array_get(list, i), "from", UINT32_MAX, &from) != 0 ||
+            command_u64(json_array_get(list, i), "to", UINT32_MAX, &to) != 0) {
+            return KVS_ECORRUPT;
+        }
+        t->renewals.all[t->renewals.count++] = (struct renewal){(uint32_t)from, (uint32_t)to};
+    }
+    return 0;
+}
+
+void used_names_save(const struct meta_state *s, json_t *root)
+{
+    char hex[2 * USED_NAMES_SIZE + 1];
+
+    if (!sodium_is_zero(s->used_names, sizeof s->used_names)) {
+        (void)sodium_bin2hex(hex, sizeof hex, s->used_names, sizeof s->used_names);
+        (void)json_object_set_new(root, "used_names", json_string(hex));
+    }
+}
+
+int used_names_load(struct meta_state *s, const json_t *root)
+{
+    const json_t *hex = json_object_get(root, "used_names");
+
+    if (hex == NULL) {
+        return 0;
+    }
+    if (json_string_length(hex) != 2 * sizeof s->used_names ||
+        sodium_hex2bin(s->used_names, sizeof s->used_names, json_string_value(hex),
+                       json_string_length(hex), NULL, NULL, NULL) != 0) {
+        return KVS_ECORRUPT;
     }
     return 0;
 }

@@ -15,6 +15,7 @@
  *               "alter_count":N,"altered_at":N,"unsynced_until":N,        likewise
  *               "unchecked_from":id,"refused_indexes":[{"name","reason"}..],  likewise
  *               "unchecked_changes":[..],                                 likewise; index_checks.c
+ *               "leaving_epochs":[..],"renewals":[{"from","to"}..],       likewise
  *               "procedures":N,"archived":1,"factor_meant":1,             likewise
  *               "restore":{..},                                           likewise
  *               "rename_count":N,"former_names":[{"name","until"}],       likewise
@@ -201,7 +202,7 @@ static json_t *table_json(const struct meta_table *t)
         unless_zero(t->is_factor_meant), "closed", unless_zero(t->closed), "closed_at",
         unless_zero(t->closed_at), "restore",
         t->restore.stage == RESTORE_NONE ? NULL : restore_json(&t->restore));
-    return index_checks_save(t, names_save(t, o));
+    return index_checks_save(t, renewals_save(t, names_save(t, o)));
 }
 
 static json_t *settings_json(const struct meta_state *s)
@@ -327,6 +328,7 @@ char *state_save(const struct meta_state *s)
     former_leases_save(s, root);
     history_save(s, root);
     marks_save(s, root);
+    used_names_save(s, root);
     procedures_save(s, root);
     text_save(root, "prefixes", &s->prefixes);
     split_save(s, root);

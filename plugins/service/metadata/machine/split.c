@@ -476,7 +476,8 @@ int lineage_load(const json_t *o, struct meta_table *t)
     }
     t->first_id = (uint32_t)first_id;
     t->roots = (uint32_t)roots;
-    return names_load(o, t) != 0 || restore_read(json_object_get(o, "restore"), &t->restore) != 0
+    return names_load(o, t) != 0 || renewals_load(o, t) != 0 ||
+                   restore_read(json_object_get(o, "restore"), &t->restore) != 0
                ? KVS_ECORRUPT
                : formers_load(json_object_get(o, "formers"), t);
 }

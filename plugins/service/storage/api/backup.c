@@ -135,7 +135,7 @@ static void on_item(void *arg, const struct item_view *item)
 
     if (b->digest) {
         b->items++;
-        b->sum += partition_item_digest(item);
+        b->sum += partition_item_digest(part->partition, item);
         b->unindexed += partition_item_unindexed(part->partition, item);
         return;
     }

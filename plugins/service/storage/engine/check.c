@@ -32,7 +32,7 @@ static int digest_visit(void *arg, void *entry)
     struct digest *d = arg;
     const struct item *it = version_visible(d->p, entry, READ_COMMITTED);
 
-    d->sum += it == NULL ? 0 : digest_of(it, item_version(d->p, it).epoch);
+    d->sum += it == NULL ? 0 : digest_of(it, item_stored_version(d->p, it).epoch);
     return 0;
 }
 
@@ -66,7 +66,7 @@ int partition_digest_step(struct partition *p, struct digest_walk *walk, uint32_
         const struct item *it = version_visible(p, c.entry, READ_COMMITTED);
 
         if (it != NULL) {
-            walk->sum += digest_of(it, item_version(p, it).epoch);
+            walk->sum += digest_of(it, item_stored_version(p, it).epoch);
             bytes += item_size(it);
         }
         last = item_name(c.entry);
@@ -80,9 +80,9 @@ int partition_digest_step(struct partition *p, struct digest_walk *walk, uint32_
     return walk->after.failed ? KVS_ENOMEM : 1;
 }
 
-uint64_t partition_item_digest(const struct item_view *item)
+uint64_t partition_item_digest(const struct partition *p, const struct item_view *item)
 {
-    return digest_of(item->item, item->version.epoch);
+    return digest_of(item->item, item_stored_version(p, item->item).epoch);
 }
 
 /* ---- indexes --------------------------------------------------------------------------------- */

@@ -42,6 +42,7 @@
 #include "layout/position.h"
 #include "seal/seal.h"
 #include "json/forms.h"
+#include "renewals.h"
 
 struct partition;
 
@@ -79,6 +80,7 @@ struct table_limits {
     uint32_t slot_ranges;     /* with KVS_TXN_SLOTS, the number of partitions; otherwise 0 */
     uint32_t is_frozen;       /* S4: it serves nothing, and a leader writes only empty records */
     uint32_t rename_count;
+    struct renewals renewals;
     uint32_t is_copy; /* B2: a restore fills it, so procedures get no upkeep */
 };
 
@@ -789,7 +791,7 @@ struct digest_walk {
 };
 int partition_digest_step(struct partition *p, struct digest_walk *walk, uint32_t max);
 /* What this item contributes to the digest. */
-uint64_t partition_item_digest(const struct item_view *item);
+uint64_t partition_item_digest(const struct partition *p, const struct item_view *item);
 /* Checks every secondary index against the items and returns the number of differences. Used only
  * by tests. */
 uint64_t partition_verify(struct partition *p);

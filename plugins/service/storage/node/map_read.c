@@ -130,6 +130,16 @@ static void read_formers(struct table *t, const json_t *list)
     }
 }
 
+static void read_renewals(struct renewals *r, const json_t *list)
+{
+    for (; r->count < RENEWAL_COUNT_MAX && r->count < json_array_size(list); r->count++) {
+        const json_t *o = json_array_get(list, r->count);
+
+        r->all[r->count] =
+            (struct renewal){(uint32_t)number_at(o, "from"), (uint32_t)number_at(o, "to")};
+    }
+}
+
 static void read_names(struct table *t, const json_t *o)
 {
     (void)snprintf(t->name, sizeof t->name, "%s", text_at(o, "name"));
@@ -197,6 +207,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->limits.has_plain_calls = t->partition_count == 1 || t->limits.slot_ranges > 0;
     t->limits.evicts = strcmp(text_at(o, "when_full"), "evict") == 0;
     read_names(t, o);
+    read_renewals(&t->limits.renewals, json_object_get(o, "renewals"));
     t->is_filling = json_is_true(json_object_get(o, "filling"));
     t->is_alone = json_is_true(json_object_get(o, "alone"));
     read_copy(t, text_at(o, "copy_for"));

@@ -18,5 +18,6 @@ if(TARGET consensus-raft AND TARGET service-backup AND TARGET transport-resp AND
   kvs_pytest(served test_served.py LABELS short threads)
   kvs_pytest(slips test_slips.py)
   kvs_pytest(stops test_stops.py)
+  kvs_pytest(swaps test_swaps.py)
   kvs_pytest(upgrading_long test_upgrading.py LABELS long)
 endif()

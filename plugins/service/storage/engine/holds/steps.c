@@ -224,7 +224,7 @@ static int first_remember(struct partition *p, const struct draft *d,
 static struct item *intent_find(const struct partition *p, uint64_t attempt, const struct vote *v)
 {
     struct item *note = note_find(p, NOTE_INTENT, attempt, v->partition_key);
-    struct version version = note == NULL ? (struct version){0} : item_version(p, note);
+    struct version version = note == NULL ? (struct version){0} : item_stored_version(p, note);
 
     return version.epoch == v->version.epoch && version.offset == v->version.offset ? note : NULL;
 }
