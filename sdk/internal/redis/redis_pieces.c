@@ -5,14 +5,13 @@
 
 #define DIGITS_MAX 4u /* of the number of a piece */
 
-int redis_pieces_open(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value,
+int redis_pieces_open(struct kvs_slice content_type, struct kvs_slice value,
                       struct redis_pieces *ret)
 {
     struct kvs_reader r = kvs_read_begin(value);
     uint8_t form;
 
-    if (!kvs_slice_eq_str(content_type, HEAD_PREFIX "pieces") || is_digest(key) ||
-        kvs_read_u8(&r) != HEAD_FORMAT) {
+    if (!kvs_slice_eq_str(content_type, HEAD_PREFIX "pieces") || kvs_read_u8(&r) != HEAD_FORMAT) {
         return 0;
     }
     form = kvs_read_u8(&r);

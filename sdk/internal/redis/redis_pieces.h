@@ -14,8 +14,8 @@ struct redis_pieces {
     char prefix[ENTRY_SPACE_AT + 1]; /* of the items that hold those */
 };
 
-/* Returns 1 if the item is the head of such a string, and its key is the key of Redis. */
-int redis_pieces_open(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value,
+/* Returns 1 if the item is the head of such a string. `value` begins behind a long key. */
+int redis_pieces_open(struct kvs_slice content_type, struct kvs_slice value,
                       struct redis_pieces *ret);
 /* Fills the `len` bytes of the string with what the head has. */
 void redis_pieces_begin(struct redis_pieces *p, char *string);

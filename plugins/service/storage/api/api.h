@@ -26,7 +26,6 @@ void render_item(struct kvs_buf *b, struct partition *p, const struct item_view 
     "this Redis string is stored in pieces, which this request cannot join. Send GET and its key " \
     "to "                                                                                          \
     "the procedure redis: POST /v1/tables/TABLE/procedures/redis/read"
-int item_is_in_pieces(const struct item_view *item);
 
 /* The same, with the member "json" in place of "value". */
 void render_selected(struct kvs_buf *b, struct partition *p, const struct item_view *item,

@@ -441,8 +441,3 @@ void problem_of(const struct write_op *op, uint64_t limit, struct kvs_problem *r
         *ret_detail = op->detail;
     }
 }
-
-int item_is_in_pieces(const struct item_view *item)
-{
-    return kvs_slice_eq_str(item->content_type, HEAD_PREFIX "pieces");
-}

@@ -344,6 +344,7 @@ static uint32_t op_get(struct partition *p, const struct write_batch *wb, struct
     p->work += v->value.len / WRITE_WORK_SIZE;
     if (selected.ptr != NULL) {
         op->selected = v->value;
+        item.content_type.len = item_is_in_pieces(&item) ? 0 : item.content_type.len;
     }
     *v = (struct item_view){
         .key = op->key,
@@ -479,7 +480,7 @@ static uint32_t op_apply_forms(struct partition *p, struct batch *b, struct writ
                                struct write_op *op, struct item *it)
 {
     struct evaluation e;
-    uint32_t result = evaluation_init(&e, p, op->forms, it);
+    uint32_t result = evaluation_init(&e, p, op->forms, it, READ_UNCOMMITTED);
 
     if (result == WRITE_NONE && op->kind == WRITE_PATCH) {
         result = op_patch(p, b, wb, op, it, &e.result);
@@ -526,7 +527,7 @@ uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, st
 }
 
 static uint32_t op_get_with_forms(struct partition *p, const struct write_batch *wb,
-                                  struct write_op *op, const struct item *it)
+                                  struct write_op *op, const struct item *it, uint32_t read)
 {
     struct forms forms = *op->forms;
     struct evaluation e;
@@ -535,7 +536,7 @@ static uint32_t op_get_with_forms(struct partition *p, const struct write_batch 
     if (wb->replayed) {
         forms.where = kvs_slice(NULL, 0);
     }
-    result = evaluation_init(&e, p, &forms, it);
+    result = evaluation_init(&e, p, &forms, it, read);
     if (result == WRITE_NONE) {
         result = op_get(p, wb, op, it, e.result.selected);
     }
@@ -562,7 +563,7 @@ uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write
     if (it == NULL) {
         return WRITE_NOT_FOUND;
     }
-    return op->forms != NULL ? op_get_with_forms(p, wb, op, it)
+    return op->forms != NULL ? op_get_with_forms(p, wb, op, it, read)
                              : op_get(p, wb, op, it, kvs_slice(NULL, 0));
 }
 
@@ -577,7 +578,8 @@ void op_select_again(struct partition *p, const struct write_batch *wb, struct w
     if (version.epoch != op->version.epoch || version.offset != op->version.offset) {
         return;
     }
-    if (evaluation_init(&e, p, &(struct forms){.select = op->forms->select}, it) == WRITE_NONE &&
+    if (evaluation_init(&e, p, &(struct forms){.select = op->forms->select}, it,
+                        READ_UNCOMMITTED) == WRITE_NONE &&
         e.result.selected.ptr != NULL && value_return(p, wb, op, e.result.selected) == WRITE_NONE) {
         op->selected = op->got.value;
         op->result = result;

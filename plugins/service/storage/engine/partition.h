@@ -41,8 +41,8 @@
 #include "layout/name.h"
 #include "layout/position.h"
 #include "seal/seal.h"
+#include "table_renewals.h"
 #include "json/forms.h"
-#include "renewals.h"
 
 struct partition;
 
@@ -242,10 +242,16 @@ struct item_view { /* an item that was read; valid until control returns to the 
     const struct item_index *indexes; /* the keys of a copied item, whose `item` is NULL */
 };
 
+/* Whether the item is the head of a Redis string in pieces. */
+int item_is_in_pieces(const struct item_view *item);
+/* If such a string and its key could be one item, makes *item that item, with the version of the
+ * head, which every change writes. A head whose pieces are not here stays as it is. Returns 0 or
+ * KVS_ENOMEM. */
+int item_join(struct partition *p, uint32_t read, struct kvs_arena *arena, struct item_view *item);
 /* forms_apply for an item. It checks the JSON of a version only once. A part of a large key counts
- * as not JSON. */
-enum forms_outcome item_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
-                              const struct item_view *item, uint64_t size_max,
+ * as not JSON. A string in pieces that may be JSON is joined, or else is too costly. */
+enum forms_outcome item_apply(struct partition *p, uint32_t read, struct kvs_arena *arena,
+                              struct parsed_forms *parsed, struct item_view *item,
                               struct forms_result *ret);
 
 struct write_op {

@@ -70,7 +70,7 @@ static void put_item(struct live_judge *j, const struct item_view *item, const s
 }
 
 static enum forms_outcome forms_try(struct live_judge *j, struct kvs_arena *arena,
-                                    const struct item_view *item, struct forms_result *ret)
+                                    struct item_view *item, struct forms_result *ret)
 {
     const struct forms *texts = &j->share->feed->forms;
     enum forms_outcome outcome;
@@ -81,7 +81,8 @@ static enum forms_outcome forms_try(struct live_judge *j, struct kvs_arena *aren
     if (j->forms == NULL && forms_parse(&j->arena, texts, &j->forms, ret) != FORMS_DONE) {
         return FORMS_NO_MEMORY; /* they have been valid before */
     }
-    outcome = j->cost > COST_MAX ? FORMS_TOO_COSTLY : item_apply(arena, j->forms, item, 0, ret);
+    outcome = j->cost > COST_MAX ? FORMS_TOO_COSTLY
+                                 : item_apply(j->p, READ_COMMITTED, arena, j->forms, item, ret);
     j->cost += ret->cost;
     j->reader->room -= (int64_t)(ret->cost > item->value.len ? ret->cost - item->value.len : 0);
     return outcome;
@@ -120,12 +121,25 @@ static enum forms_outcome value_judge(struct live_judge *j, const struct log_cha
     return outcome;
 }
 
+/* The pieces of a Redis string belong to its present head. A later change reports that. */
+static int is_former_head(const struct live_judge *j, const struct log_change *c)
+{
+    struct item_view item = {.content_type = c->content_type};
+
+    return item_is_in_pieces(&item) &&
+           (!partition_get(j->p, c->key, c->partition_key, READ_COMMITTED, &item) ||
+            item.version.offset != c->version.offset);
+}
+
 uint32_t live_take(struct live_judge *j, const struct log_change *c)
 {
     enum forms_outcome outcome = FORMS_UNMATCHED;
 
     if (c->kind == CHANGE_TOUCH) {
         partition_take_touched(j->p, c, j->reader);
+        return FEED_OK;
+    }
+    if (c->kind == CHANGE_PUT && is_former_head(j, c)) {
         return FEED_OK;
     }
     if (c->kind == CHANGE_PUT || c->kind == CHANGE_COPY) {

@@ -35,6 +35,7 @@ static void item_judge(struct share *sh, struct parsed_forms *forms,
                        const struct partition_cursor *c, struct row *row)
 {
     const struct query *q = &sh->list->q;
+    struct item_view item = c->item;
     struct forms_result result = {0};
     enum forms_outcome outcome = FORMS_DONE;
     char room[FORMS_ROOM_SIZE];
@@ -42,7 +43,7 @@ static void item_judge(struct share *sh, struct parsed_forms *forms,
 
     kvs_arena_init(&arena, sh->list->svc->host, room, sizeof room);
     if (forms != NULL) {
-        outcome = item_apply(&arena, forms, &c->item, 0, &result);
+        outcome = item_apply(c->p, c->read, &arena, forms, &item, &result);
     }
     row->cost += (uint32_t)result.cost;
     row->kind = outcome == FORMS_DONE         ? ROW_MATCH
@@ -52,11 +53,11 @@ static void item_judge(struct share *sh, struct parsed_forms *forms,
     if (row->kind == ROW_MATCH && q->counts) {
         kvs_buf_append(&sh->json, result.selected.ptr, result.selected.len);
     } else if (row->kind == ROW_MATCH && q->is_lean) {
-        render_lean_item(&sh->json, c->p, &c->item, result.selected, (int)q->with_value);
+        render_lean_item(&sh->json, c->p, &item, result.selected, (int)q->with_value);
     } else if (row->kind == ROW_MATCH && result.selected.ptr != NULL) {
-        render_selected(&sh->json, c->p, &c->item, result.selected);
+        render_selected(&sh->json, c->p, &item, result.selected);
     } else if (row->kind == ROW_MATCH) {
-        render_item(&sh->json, c->p, &c->item, (int)q->with_value);
+        render_item(&sh->json, c->p, &item, (int)q->with_value);
     }
     kvs_arena_fini(&arena);
 }
