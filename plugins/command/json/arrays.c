@@ -43,7 +43,7 @@ static void insertion_run(struct job *j, struct insertion in, uint32_t first_val
         return;
     }
     list_append(j, &in.text, LITERAL(","));
-    for (uint32_t i = first_value; i < c->argc && text_parse(j, c->argv[i], NULL, &given); i++) {
+    for (uint32_t i = first_value; i < c->argc && argument_parse(j, c->argv[i], &given); i++) {
         list_append(j, &in.text, given.value);
         list_append(j, &in.text, LITERAL(","));
         in.depth = given.depth > in.depth ? given.depth : in.depth;
@@ -166,7 +166,7 @@ void cmd_arrindex(struct job *j)
     struct visit v = {TYPE_ARRAY, 0, array_search, .arg = &r};
 
     if (job_integer(j, 4, &r.start) && job_integer(j, 5, &r.stop) &&
-        visit_begin(j, &v, argv[1], argv[2]) && text_parse(j, argv[3], NULL, &r.wanted)) {
+        visit_begin(j, &v, argv[1], argv[2]) && argument_parse(j, argv[3], &r.wanted)) {
         visit_end(&v);
     }
 }

@@ -3,6 +3,18 @@
  * Loads, edits and stores documents, and visits the matches of a path; see json.h. */
 #include "json.h"
 
+int argument_parse(struct job *j, struct kvs_slice text, struct parsed *ret)
+{
+    if (!text_parse(j, text, NULL, ret)) {
+        return 0;
+    }
+    if (has_surrogate(ret->value)) {
+        return job_refuse(j, "SYNTAXERR the JSON has half of a surrogate pair: cut text between "
+                             "whole characters");
+    }
+    return 1;
+}
+
 int document_load(struct job *j, struct kvs_slice key, struct document *ret)
 {
     struct kvs_command_string stored;

@@ -19,6 +19,9 @@ struct document {
     int is_changed;
 };
 
+/* Unlike a stored document, an argument must not have an unpaired surrogate. */
+int argument_parse(struct job *j, struct kvs_slice text, struct parsed *ret);
+
 int document_load(struct job *j, struct kvs_slice key, struct document *ret);
 /* Replaces a part of the root, which may be empty. An edit within a replaced part has no effect. */
 void document_replace(struct document *d, struct kvs_slice part, struct kvs_slice text);

@@ -106,7 +106,7 @@ void cmd_strappend(struct job *j)
     struct visit v = {TYPE_STRING, CHANGES | CHOOSES_LAST, string_append, .arg = &s};
 
     if (!visit_begin(j, &v, c->argv[1], c->argc == 4 ? c->argv[2] : LITERAL(".")) ||
-        !text_parse(j, c->argv[c->argc - 1], NULL, &s.string)) {
+        !argument_parse(j, c->argv[c->argc - 1], &s.string)) {
         return;
     }
     if (type_of(s.string.value) != TYPE_STRING) {

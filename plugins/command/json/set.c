@@ -73,7 +73,7 @@ static int document_set(struct document *d, const struct path *path, struct kvs_
     struct parsed given;
 
     if (path->steps == NULL) {
-        if (!mode_allows(mode, d->root.ptr == NULL) || !text_parse(j, text, NULL, &given)) {
+        if (!mode_allows(mode, d->root.ptr == NULL) || !argument_parse(j, text, &given)) {
             return 0;
         }
         d->root = value_make(j, mode, d->root, given.value);
@@ -98,7 +98,7 @@ static int document_set(struct document *d, const struct path *path, struct kvs_
             return 0;
         }
     }
-    if (text_parse(j, text, NULL, &given)) {
+    if (argument_parse(j, text, &given)) {
         matches_set(d, &found, given, mode);
         document_apply(d);
     }

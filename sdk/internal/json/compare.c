@@ -71,8 +71,7 @@ static int objects_equal(struct job *j, struct kvs_slice a, struct kvs_slice b)
     return 1;
 }
 
-/* Whether a compact text may have an unpaired surrogate, which compares as U+FFFD. */
-static int has_surrogate(struct kvs_slice text)
+int has_surrogate(struct kvs_slice text)
 {
     const char *end = end_of(text);
 

@@ -178,6 +178,8 @@ enum order { LESS = 1, EQUAL = 2, GREATER = 4 };
 
 /* For two booleans, numbers or strings. */
 enum order scalars_compare(struct job *j, struct kvs_slice a, struct kvs_slice b);
+/* Whether a compact text has an unpaired surrogate, which compares as U+FFFD. */
+int has_surrogate(struct kvs_slice text);
 /* The order of members does not matter, nor how a number is written. */
 int values_equal(struct job *j, struct kvs_slice a, struct kvs_slice b);
 /* Appends a text that equal values share, and no others. Not for arrays and objects. */
