@@ -403,7 +403,9 @@ static int check_atomic(struct batch_request *b)
     }
     for (uint32_t i = 0; i < b->count; i++) {
         if (b->ops[i].wrong != NULL) {
-            kvs_refuse(b->req, 400, "malformed",
+            struct kvs_problem problem = operation_problem(&b->ops[i]);
+
+            kvs_refuse(b->req, problem.status, problem.code,
                        "operation %" PRIu32 ": %s. None of this atomic batch took effect", i + 1,
                        b->ops[i].wrong);
             return KVS_EINVAL;

@@ -40,9 +40,18 @@ struct operation {
     uint32_t begin;         /* S7: the place at which the first slice of its group begins */
     struct group *group;    /* NULL if the operation is invalid */
     const char *wrong;      /* why it is invalid, or NULL */
+    uint32_t is_early;      /* the reason is that it needs a higher feature level */
     struct kvs_slice text;  /* the operation as written in the body */
     struct kvs_slice value; /* what its result announces in the lean form */
 };
+
+/* The problem of an operation that is invalid. */
+static inline struct kvs_problem operation_problem(const struct operation *o)
+{
+    return (struct kvs_problem){.status = o->is_early ? 409 : 400,
+                                .code = o->is_early ? "upgrade_unfinished" : "malformed",
+                                .outcome = KVS_OUTCOME_NOT_APPLIED};
+}
 
 /* A result as received from another server. */
 struct away_result {

@@ -107,10 +107,8 @@ static void render_result(struct batch_request *b, struct kvs_buf *out, struct o
     const char *detail;
 
     if (g == NULL) {
-        render_problem(out, &b->req->arena,
-                       &(struct kvs_problem){
-                           .status = 400, .code = "malformed", .outcome = KVS_OUTCOME_NOT_APPLIED},
-                       o->wrong, NONE);
+        problem = operation_problem(o);
+        render_problem(out, &b->req->arena, &problem, o->wrong, NONE);
         return;
     }
     op = &g->wb.ops[o->position];
