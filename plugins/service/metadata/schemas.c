@@ -80,11 +80,14 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "often it was "
      "changed.), altered_at?: integer (Only in the map: when it was last changed.), "
      "formers?: [{id: integer, partitions: integer}] (Only in the map: what it was before "
-     "each split.), rename_count?: integer, former_names?: [{name: string, until: "
+     "each split.), leaving_epochs?: [integer] (Only in the map: its first epoch after each "
+     "renaming.), renewals?: [{from: integer, to: integer}] (Only in the map: the epochs that "
+     "items no longer show.), rename_count?: integer, former_names?: [{name: string, until: "
      "integer}] (The last eight, newest first.), serves?: {procedure: string, as: string} "
      "(For a Redis database: its number, or channels. Not in the map.), "
      "unchecked_from?: integer (The indexes from this id on are new. Each is dropped if a stored "
-     "item does not fit it.), refused_indexes?: [{name: string, reason: string}] (The last four "
+     "item does not fit it.), unchecked_changes?: [object] (What else is undone then.), "
+     "refused_indexes?: [{name: string, reason: string}] (The last four "
      "that were dropped for that reason.), "
      "partitions: " SPEC "}"},
     {"Portion",

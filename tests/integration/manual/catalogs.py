@@ -16,7 +16,7 @@ METRICS = f"""# Metrics reference
 
 {NOTE}
 
-Each server reports the metrics of its plugins at `GET /metrics`, in the format of Prometheus. The [runbooks](../../deploy/runbooks)
+Each server reports the metrics of its plugins at `GET /metrics`, in the format of Prometheus. The [runbooks](../../../deploy/runbooks)
 describe the alerts that use them."""
 OWNERS = {"core": "Every server", "sdk": "plugins.transport"}
 LIVE = ", SIGHUP applies a change"

@@ -207,6 +207,11 @@ int rename_commit(struct meta_work *w, const json_t *cmd);
 int rename_abort(struct meta_work *w, const json_t *cmd);
 int renaming_load(struct meta_state *s, const json_t *o); /* o: from renaming_json, or NULL */
 int names_load(const json_t *o, struct meta_table *t);    /* what names_save has added */
+int renewals_load(const json_t *o, struct meta_table *t);
+/* N3: the table is about to be deleted or renamed. */
+void name_give_up(struct meta_work *w, const struct meta_table *t);
+void used_names_save(const struct meta_state *s, json_t *root);
+int used_names_load(struct meta_state *s, const json_t *root);
 void table_remove(struct meta_state *s, uint32_t at); /* state.c; `at` is its index in s->tables */
 void table_remove_id(struct meta_state *s, uint32_t id);
 /* restore/commands.c */
@@ -248,7 +253,12 @@ int procedure_note(struct meta_work *w, const json_t *cmd);
 void procedures_save(const struct meta_state *s, json_t *root);
 int procedures_load(struct meta_state *s, const json_t *root);
 /* index_checks.c. The first is for table.alter, before the table gets `spec`. */
-void index_checks_alter(struct meta_table *t, const struct meta_spec *spec, int checks_new);
+void index_checks_alter(struct meta_table *t, const struct meta_spec *spec, uint32_t next_id,
+                        int checks_new);
+/* For the copy of a table that was saved during a check. Gives the indexes of `spec` their saved
+ * ids, and fills in *ret, which must be empty. Returns 0 or KVS_EINVAL. */
+int index_checks_inherit(const json_t *saved, struct meta_spec *spec, uint32_t *next_id,
+                         struct meta_index_checks *ret);
 int index_pass(struct meta_work *w, const json_t *cmd);
 int index_refuse(struct meta_work *w, const json_t *cmd);
 int index_checks_load(const json_t *o, struct meta_table *t);

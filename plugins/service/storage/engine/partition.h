@@ -41,6 +41,7 @@
 #include "layout/name.h"
 #include "layout/position.h"
 #include "seal/seal.h"
+#include "table_renewals.h"
 #include "json/forms.h"
 
 struct partition;
@@ -79,6 +80,7 @@ struct table_limits {
     uint32_t slot_ranges;     /* with KVS_TXN_SLOTS, the number of partitions; otherwise 0 */
     uint32_t is_frozen;       /* S4: it serves nothing, and a leader writes only empty records */
     uint32_t rename_count;
+    struct renewals renewals;
     uint32_t is_copy; /* B2: a restore fills it, so procedures get no upkeep */
 };
 
@@ -240,10 +242,16 @@ struct item_view { /* an item that was read; valid until control returns to the 
     const struct item_index *indexes; /* the keys of a copied item, whose `item` is NULL */
 };
 
+/* Whether the item is the head of a Redis string in pieces. */
+int item_is_in_pieces(const struct item_view *item);
+/* If such a string and its key could be one item, makes *item that item, with the version of the
+ * head, which every change writes. A head whose pieces are not here stays as it is. Returns 0 or
+ * KVS_ENOMEM. */
+int item_join(struct partition *p, uint32_t read, struct kvs_arena *arena, struct item_view *item);
 /* forms_apply for an item. It checks the JSON of a version only once. A part of a large key counts
- * as not JSON. */
-enum forms_outcome item_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
-                              const struct item_view *item, uint64_t size_max,
+ * as not JSON. A string in pieces that may be JSON is joined, or else is too costly. */
+enum forms_outcome item_apply(struct partition *p, uint32_t read, struct kvs_arena *arena,
+                              struct parsed_forms *parsed, struct item_view *item,
                               struct forms_result *ret);
 
 struct write_op {
@@ -792,7 +800,7 @@ struct digest_walk {
 };
 int partition_digest_step(struct partition *p, struct digest_walk *walk, uint32_t max);
 /* What this item contributes to the digest. */
-uint64_t partition_item_digest(const struct item_view *item);
+uint64_t partition_item_digest(const struct partition *p, const struct item_view *item);
 /* Checks every secondary index against the items and returns the number of differences. Used only
  * by tests. */
 uint64_t partition_verify(struct partition *p);
