@@ -9,6 +9,9 @@
 
 #include "wal_private.h"
 
+/* A block with a very large item is stored as it is, unless it shrinks to this size. Otherwise a full server would need memory for a second copy. */
+#define COMPRESSED_MAX (4u << 20)
+
 enum step_kind { STEP_BLOCK = 1, STEP_COMMIT, STEP_ABORT };
 
 struct step_work {
@@ -194,13 +197,14 @@ static int header_put(struct kvs_snapshot *s, struct kvs_error *err)
 static struct kvs_slice compress(struct kvs_snapshot *s, struct kvs_slice raw)
 {
     int sees_all = kvs_codec_sees_all(s->codec);
-    size_t len = 0;
+    size_t len = 0, room;
 
     if (s->codec == NULL || raw.len == 0) {
         return raw;
     }
-    if (buffer_room(s->wal, &s->stored, &s->stored_cap, s->codec->bound(s->codec_self, raw.len)) !=
-            0 ||
+    room = s->codec->bound(s->codec_self, raw.len);
+    room = sees_all || room < COMPRESSED_MAX ? room : COMPRESSED_MAX;
+    if (buffer_room(s->wal, &s->stored, &s->stored_cap, room) != 0 ||
         s->codec->compress(s->codec_self, raw, s->stored, s->stored_cap, &len) != 0 ||
         len > (sees_all ? KVS_CODEC_BOUND_MAX(raw.len) : raw.len - 1)) {
         return sees_all ? kvs_slice(NULL, 0) : raw;

@@ -48,9 +48,9 @@ static void test_ask__each_purpose_at_each_mark(void **state)
         {{.all = LIMIT}, 100, FOR_WRITE, GRANTED},
         {{.all = LIMIT + 1}, 100, FOR_WRITE, ONLY_SMALLER},
         {{.all = MIB(1120)}, 100, FOR_WRITE, REFUSED},
-        /* The allocator takes 60 MiB of what is left below the ceiling. */
-        {{.all = LIMIT}, MIB(50), FOR_WRITE, GRANTED},
-        {{.all = LIMIT}, MIB(51), FOR_WRITE, REFUSED},
+        /* The allocator takes 60 MiB of what is left below the ceiling, and the program 24. */
+        {{.all = LIMIT}, MIB(38), FOR_WRITE, GRANTED},
+        {{.all = LIMIT}, MIB(39), FOR_WRITE, REFUSED},
         /* Near the limit, a large write or a further slice waits for the commits of others. */
         {{.all = MIB(900), .leaving = MIB(2)}, MIB(10), FOR_WRITE, GRANTED},
         {{.all = MIB(950), .leaving = MIB(2)}, MIB(10), FOR_WRITE, WAIT},

@@ -4,20 +4,21 @@
  *
  * The offset of a snapshot is the high watermark at its start: the snapshot has everything below
  * it, and the journal has the rest. An ordered table is read in the order of keys, an unordered one
- * with the scan of its index; each slice continues from a stored position. If two blocks are being
- * written, reading waits for the disk. */
+ * with the scan of its index; each slice continues from a stored position. If two blocks are being written, or one with a large item, reading waits for the disk. */
 #include "partition_private.h"
 #include "replay.h"
 #include "times.h"
 
 #define BLOCK_SIZE (256u << 10)
 #define BLOCKS     2u
+#define LARGE_SIZE (2u << 20) /* of a block that counts against the memory limit */
 
 struct block {
     struct kvs_snapshot_step step; /* must be first */
     struct snapshot_run *run;
     struct kvs_buf buf;
     uint32_t busy;
+    int64_t claimed; /* in the account, while a large block is being written */
 };
 
 /* The position of a walk through the senders. */
@@ -67,9 +68,12 @@ static void run_end(struct snapshot_run *run)
 
 /* ---- blocks ---------------------------------------------------------------------------------- */
 
-/* Returns the block to fill, or NULL while both are being written. */
+/* Returns the block to fill, or NULL while it has to wait for the disk. */
 static struct block *block_filling(struct snapshot_run *run)
 {
+    if (run->blocks[0].claimed + run->blocks[1].claimed != 0) {
+        return NULL;
+    }
     for (uint32_t i = 0; run->filling == NULL && i < BLOCKS; i++) {
         if (!run->blocks[i].busy) {
             run->filling = &run->blocks[i];
@@ -116,6 +120,10 @@ static void block_send(struct snapshot_run *run, struct block *b)
 {
     const struct partition_conf *conf = &run->p->conf;
 
+    if (b->claimed == 0 && b->buf.len > LARGE_SIZE) {
+        b->claimed = (int64_t)b->buf.len;
+        account_claim(conf->account, b->claimed);
+    }
     b->busy = 1;
     b->step = (struct kvs_snapshot_step){.block = block_bytes(&b->buf), .cb = on_block};
     conf->persistence->snapshot_block(conf->persistence_self, run->snapshot, &b->step);
@@ -134,6 +142,11 @@ static void on_block(struct kvs_snapshot_step *step, int rc)
     }
     b->busy = 0;
     kvs_buf_clear(&b->buf);
+    if (b->claimed != 0) {
+        kvs_buf_fini(&b->buf);
+        account_claim(run->p->conf.account, -b->claimed);
+        b->claimed = 0;
+    }
     if (!run->posted) {
         slice(run);
     }
