@@ -10,6 +10,7 @@
  *      requests cannot keep out the usual ones.
  *   3. Its request has at least as much as all others together, and the process stays below its
  *      ceiling. The largest item can always be read in this way, however small the limit is.
+ *   4. It is input, its request already has as much, and the capacity is exceeded by at most half a share. Otherwise requests that take the same steps together could all fail at the same one.
  *
  * If a request would fit by rule 3 once caches have given way, the data is asked to shrink.
  *
@@ -178,6 +179,10 @@ static enum kvs_lack judge(uint32_t use, uint64_t bytes, uint64_t other_bytes)
     }
     if (size < SIZE_COUNT - 1 &&
         atomic_load(&budget.taken[use][size]) <= larger(limit / 64, SIZE_SHARE_MINS[size])) {
+        return KVS_LACK_NONE;
+    }
+    if (use == KVS_FOR_INPUT && !is_first && other_bytes >= bytes &&
+        all <= capacity(use) + share_of(use, limit) / 2) {
         return KVS_LACK_NONE;
     }
     if ((is_first || others <= own + ALONE_SLACK) &&

@@ -101,6 +101,20 @@ static void test_reserve__too_much__says_whether_others_are_the_cause(void **sta
     kvs_reserve_anyway(host, &others, 0);
 }
 
+static void test_reserve__a_further_step__has_precedence_over_new_requests(void **state)
+{
+    struct kvs_reservation mine = {.use = KVS_FOR_INPUT}, all = mine;
+
+    (void)state;
+    kvs_reserve_anyway(host, &all, MIB(32));
+    assert_int_equal(kvs_reserve(host, &mine, MIB(4), MIB(1)), KVS_LACK_PASSING);
+    assert_int_equal(kvs_reserve(host, &mine, MIB(4), MIB(4)), KVS_LACK_NONE);
+    kvs_reserve_anyway(host, &all, MIB(45));
+    assert_int_equal(kvs_reserve(host, &mine, MIB(5), MIB(5)), KVS_LACK_PASSING);
+    kvs_reserve_anyway(host, &mine, 0);
+    kvs_reserve_anyway(host, &all, 0);
+}
+
 static void test_reserve__beside_a_cache__asks_it_to_shrink(void **state)
 {
     struct kvs_reservation r = {.use = KVS_FOR_INPUT};
@@ -147,6 +161,7 @@ int main(void)
         TEST(test_reserve__many_requests__get_a_share_and_a_part_of_the_free_memory),
         TEST(test_reserve__beside_a_huge_response__serves_usual_ones_and_writes),
         TEST(test_reserve__too_much__says_whether_others_are_the_cause),
+        TEST(test_reserve__a_further_step__has_precedence_over_new_requests),
         TEST(test_reserve__beside_a_cache__asks_it_to_shrink),
         TEST(test_buffers_and_arenas__are_counted_until_they_are_freed),
     };

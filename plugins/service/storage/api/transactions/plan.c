@@ -177,7 +177,9 @@ static uint32_t party_count_of(const struct place *places, uint32_t count)
 
 static void *plan_alloc(struct coordinator *c, size_t size)
 {
-    return kvs_arena_reserve(&c->attempt.arena, size, 2 * c->b->req->body.len);
+    uint64_t parsed_bytes = 2 * c->b->req->body.len + c->b->count * sizeof *c->b->ops;
+
+    return kvs_arena_reserve(&c->attempt.arena, size, parsed_bytes);
 }
 
 /* Their execution changes them. */
