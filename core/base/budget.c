@@ -10,7 +10,8 @@
  *      requests cannot keep out the usual ones.
  *   3. Its request has at least as much as all others together, and the process stays below its
  *      ceiling. The largest item can always be read in this way, however small the limit is.
- *   4. It is input, its request already has as much, and the capacity is exceeded by at most half a share. Otherwise requests that take the same steps together could all fail at the same one.
+ *   4. It is input, its request already has as much, and the capacity is exceeded by at most half a
+ *      share. Otherwise requests that take the same steps together could all fail at the same one.
  *
  * If a request would fit by rule 3 once caches have given way, the data is asked to shrink.
  *

@@ -186,7 +186,8 @@ static int item_keep(struct record *rec, struct kvs_item *item)
            record_keep(rec, &item->partition_key) | record_keep(rec, &item->json);
 }
 
-/* Whatever a retry reports, an operation that has succeeded before keeps its result, and a write whose outcome was unknown may have been applied. */
+/* Whatever a retry reports, an operation that has succeeded before keeps its result, and a write
+ * whose outcome was unknown may have been applied. */
 static int remember(struct call *call, struct part *p, struct kvs_result *newer)
 {
     uint32_t line = p->from;

@@ -9,7 +9,8 @@
 
 #include "wal_private.h"
 
-/* A block with a very large item is stored as it is, unless it shrinks to this size. Otherwise a full server would need memory for a second copy. */
+/* A block with a very large item is stored as it is, unless it shrinks to this size. Otherwise a
+ * full server would need memory for a second copy. */
 #define COMPRESSED_MAX (4u << 20)
 
 enum step_kind { STEP_BLOCK = 1, STEP_COMMIT, STEP_ABORT };

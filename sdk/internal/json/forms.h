@@ -59,8 +59,8 @@ enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *form
 /* Checks a value that is about to be stored. Any result but TEXT_UNKNOWN means that it is JSON. */
 enum text_state forms_examine(const struct kvs_host *host, struct kvs_slice value);
 /* Tests the filter, applies the patch, and selects from the result. value.ptr is NULL for a value
- * that counts as not JSON. `state` is TEXT_UNKNOWN, or what an earlier call has found for the same value.
- * The arena may be freed after each value. */
+ * that counts as not JSON. `state` is TEXT_UNKNOWN, or what an earlier call has found for the same
+ * value. The arena may be freed after each value. */
 enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *parsed,
                                struct kvs_slice value, enum text_state state, uint64_t size_max,
                                struct forms_result *ret);

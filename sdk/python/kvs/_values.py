@@ -113,8 +113,6 @@ def refuse_operators(value: Any) -> None:
 
 
 if TYPE_CHECKING:
-    import functools
-
     lazy = functools.cached_property
 else:
 

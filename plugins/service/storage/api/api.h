@@ -50,7 +50,8 @@ int version_parse(struct kvs_slice text, struct version *ret);
 #define NDJSON "application/x-ndjson"
 /* Whether the text names this media type. Parameters are ignored. */
 int text_is_media(struct kvs_slice text, const char *type);
-/* Why a put must be refused whose content type is JSON and whose value is not; otherwise NULL. It sets op->text_state. */
+/* Why a put must be refused whose content type is JSON and whose value is not; otherwise NULL. It
+ * sets op->text_state. */
 const char *json_flaw(const struct kvs_host *host, struct kvs_arena *arena, struct write_op *op);
 enum accepted { ACCEPTS_JSON, ACCEPTS_NDJSON, ACCEPTS_LEAN };
 /* The form that the `Accept` header prefers. Of those with the same weight, the first one
@@ -105,7 +106,8 @@ struct ticket {
  * again. Any other result is for write_batch.verdict, and admit_end has to follow the write. */
 enum verdict admit(struct storage *s, struct ticket *t, uint64_t size, struct kvs_task *task);
 void admit_end(struct storage *s, struct ticket *t);
-/* One verdict for several writes, so that a batch is not stored in part. WAIT: caches can make room, or the writes fit only one after the other, so each write needs `admit`. On any loop. */
+/* One verdict for several writes, so that a batch is not stored in part. WAIT: caches can make
+ * room, or the writes fit only one after the other, so each write needs `admit`. On any loop. */
 enum verdict admit_together(struct storage *s, uint64_t size);
 /* Lets the writes go on that have room now, or no prospect of it; all, once the loop ends. */
 void admit_wake(struct loop *l);

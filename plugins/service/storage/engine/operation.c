@@ -302,7 +302,8 @@ static int room_take(_Atomic int64_t *room, int64_t n)
     return 0;
 }
 
-/* A batch that takes most of the memory for responses would not fit if it were repeated. Its client has to ask for the remaining items in another request. */
+/* A batch that takes most of the memory for responses would not fit if it were repeated. Its client
+ * has to ask for the remaining items in another request. */
 static uint32_t lack_of(const struct partition *p, const struct write_batch *wb,
                         const struct write_op *op)
 {

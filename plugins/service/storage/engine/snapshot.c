@@ -4,7 +4,8 @@
  *
  * The offset of a snapshot is the high watermark at its start: the snapshot has everything below
  * it, and the journal has the rest. An ordered table is read in the order of keys, an unordered one
- * with the scan of its index; each slice continues from a stored position. If two blocks are being written, or one with a large item, reading waits for the disk. */
+ * with the scan of its index; each slice continues from a stored position. If two blocks are being
+ * written, or one with a large item, reading waits for the disk. */
 #include "partition_private.h"
 #include "replay.h"
 #include "times.h"

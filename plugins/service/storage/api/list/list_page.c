@@ -20,7 +20,8 @@ static uint64_t root_of(uint64_t n)
     return root;
 }
 
-/* Items are spread by a hash, so a number of rows is binomial. It gets one and a half standard deviations beyond its mean: more would waste more rows than a second round costs. */
+/* Items are spread by a hash, so a number of rows is binomial. It gets one and a half standard
+ * deviations beyond its mean: more would waste more rows than a second round costs. */
 struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all)
 {
     struct amount quota = *total;

@@ -128,7 +128,8 @@ struct write_op *operations_take(struct kvs_reader *in, uint64_t count, struct k
         kvs_read_fail(in);
         return NULL;
     }
-    /* The coordinator has found room for all operations. If its small parts could be refused, each of many transactions would lose one, and none would succeed. */
+    /* The coordinator has found room for all operations. If its small parts could be refused, each
+     * of many transactions would lose one, and none would succeed. */
     ops = count * sizeof *ops <= KVS_PEER_BODY_SMALL
               ? kvs_arena_alloc(arena, count * sizeof *ops)
               : kvs_arena_reserve(arena, count * sizeof *ops, in->rest.len);
