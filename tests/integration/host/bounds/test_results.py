@@ -3,6 +3,7 @@
 import importlib
 import json
 import random
+import select
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -71,18 +72,22 @@ def test_retry_executes_what_had_no_memory(server, table, stack):
         table.put(str(i), {"text": "x" * 100_000})
     gets = json.dumps([dict(op="get", key=f"large{i}") for i in range(12)]).encode()
     patch = dict(op="patch", merge={"n": 1}, select="$")
-    add = dict(op="add", key="n", by=1)
-    batch = [o for i in range(100) for o in (add, dict(patch, key=str(i)))]
-    for _ in range(4):
+
+    def meets_lack(name):
+        """Adds a client that does not read, and sends a batch beside those."""
         sender = Sender(server.port, http("POST", BATCH, gets, "application/json"))
         stack.callback(sender.sock.close)
         sender.send()
-    until("they hold memory", lambda: server.metric(RESERVED) > 30 * MIB)
-    statuses(server, batch, key="K")
+        select.select([sender.sock], [], [])
+        add = dict(op="add", key=name, by=1)
+        batch = [o for i in range(100) for o in (add, dict(patch, key=str(i)))]
+        return 503 in statuses(server, batch, key=name) and (name, batch)
+
+    name, batch = next(filter(None, map(meets_lack, "abcdefghijklmnopqrstuvwxyz")))
     stack.close()
     until("they have left", lambda: server.metric(RESERVED) == 0)
-    assert set(statuses(server, batch, key="K")) <= {200, 201, 204}
-    assert table.get("n").value == "100"
+    assert set(statuses(server, batch, key=name)) <= {200, 201, 204}
+    assert table.get(name).value == "100"
 
 
 def test_client_reads_more_than_one_response_can_have(table):
