@@ -212,6 +212,30 @@ static int read_selected(struct kvs_json_reader *r, struct kvs_item *item)
     return 0;
 }
 
+/* Reads the member "transaction" of a change, which follows its kind. */
+static int read_transaction(struct record *rec, struct kvs_json_reader *r, struct kvs_item *item)
+{
+    struct kvs_json_value v;
+    struct kvs_slice name;
+    uint32_t n = 0;
+    int more;
+
+    if (kvs_json_read(r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
+        return KVS_EPEER;
+    }
+    while ((more = kvs_json_member(r, &n, &name)) > 0) {
+        if (kvs_json_read(r, &v) != 0 || kvs_json_skip(r, &v) != 0) {
+            return KVS_EPEER;
+        }
+        if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "id")) {
+            item->transaction = record_text(rec, v.text);
+        } else if (kvs_slice_eq_str(name, "changes")) {
+            item->transaction_changes = (uint32_t)number_of(&v);
+        }
+    }
+    return more < 0 ? KVS_EPEER : 0;
+}
+
 /* Reads the members of an object whose opening bracket was already read. */
 static int read_item(struct record *rec, struct answer *a, struct kvs_json_reader *r,
                      struct kvs_item *item)
@@ -227,6 +251,10 @@ static int read_item(struct record *rec, struct answer *a, struct kvs_json_reade
         if (kvs_slice_eq_str(name, "json")) {
             is_selected = 1;
             rc = read_selected(r, item);
+            continue;
+        }
+        if (item->change != 0 && kvs_slice_eq_str(name, "transaction")) {
+            rc = read_transaction(rec, r, item);
             continue;
         }
         rc = kvs_json_read(r, &v) != 0 ? KVS_EPEER : item_member(rec, a, item, name, &v);

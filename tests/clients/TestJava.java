@@ -33,6 +33,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import kvs.client.Batch;
+import kvs.client.Change;
 import kvs.client.Client;
 import kvs.client.Item;
 import kvs.client.Json;
@@ -42,6 +43,7 @@ import kvs.client.Lock;
 import kvs.client.Patch;
 import kvs.client.Table;
 import kvs.client.Values;
+import kvs.client.Watch;
 
 /** Tests of what only the Java client has. KVS_URL is the address of a real server. */
 final class TestJava {
@@ -311,6 +313,17 @@ final class TestJava {
         }
     }
 
+    private static void aChangeNamesItsTransaction(Client client, Table table) {
+        Watch watch = table.watch("group/");
+        table.put("group/alone", 1);
+        check(watch.next().transaction(), null);
+
+        client.operations().put(table, "group/a", 1).put(table, "group/b", 2).commit();
+        Change.Group group = watch.next().transaction();
+        check(group.changes(), 2L);
+        check(watch.next().transaction(), group);
+    }
+
     public static void main(String[] args) throws Exception {
         everyAddressOfANameIsTried();
         Client client = Client.connect(System.getenv("KVS_URL"), timeout(Duration.ofMinutes(2)));
@@ -327,6 +340,7 @@ final class TestJava {
         aSecondEqIsRefused(client.table("t"));
         aSecondWhereIsRefused(client.table("t"));
         objectsSelectWhatTheyHaveStored(client.table("t"));
+        aChangeNamesItsTransaction(client, table);
         manyAtOnce(client, table);
         concurrentUpdatesAllCount(client, table);
         anUpdateDoesNotRestoreADeletedItem(table);

@@ -64,4 +64,12 @@ int main()
     same("enter 1;enter 3;", differences(live));
     mine.erase("3");
     same("leave 3;", differences(live));
+
+    kvs::items changes = whole.watch();
+    client.operations().put(whole, "cxx/a", "1").put(whole, "cxx/b", "2").commit();
+    auto change = changes.begin();
+    const kvs::item first = *change;
+    same("16", std::to_string(first.transaction.size()));
+    same("2", std::to_string(first.transaction_changes));
+    same(first.transaction, (++change)->transaction);
 }

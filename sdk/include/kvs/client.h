@@ -156,6 +156,12 @@ struct kvs_item {
         __extension__ struct {
             const char *id, *sort;
         };
+        /* For kvs_watch, if a transaction with several partition keys or tables has made the
+         * change: its id, and the number of its changes in this table. Otherwise NULL and 0. */
+        __extension__ struct {
+            const char *transaction;
+            uint32_t transaction_changes;
+        };
         uint64_t reserved[2]; /* so that the size is the same on all machines */
     };
 };

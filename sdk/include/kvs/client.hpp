@@ -110,6 +110,8 @@ struct item {
     std::optional<std::chrono::system_clock::time_point> expires_at;
     kvs_change change = {};         // for table::watch and table::live: what happened to the item
     std::string id = {}, sort = {}; // for table::live; see kvs_item
+    std::string transaction = {};   // for table::watch; see kvs_item
+    std::uint32_t transaction_changes = 0;
 };
 
 inline const char *name_of(kvs_change change)
@@ -329,8 +331,13 @@ inline item item_of(const kvs_item &i)
              text(i.content_type), text(i.version),       {}};
 
     out.change = static_cast<kvs_change>(i.change);
-    out.id = text(i.id);
-    out.sort = text(i.sort);
+    if (i.change >= KVS_CHANGE_PUT && i.change <= KVS_CHANGE_COPIED) {
+        out.transaction = text(i.transaction);
+        out.transaction_changes = i.transaction_changes;
+    } else {
+        out.id = text(i.id);
+        out.sort = text(i.sort);
+    }
     if (i.expires_at_ms != 0) {
         out.expires_at = clock::time_point(milliseconds(std::min(i.expires_at_ms, last)));
     }
