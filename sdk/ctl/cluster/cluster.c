@@ -157,7 +157,7 @@ static void say_trouble(struct ctl *ctl, const json_t *cluster, const struct tro
     if (mends != 0) {
         say_mends(ctl, mends, worst);
     }
-    if (t->count == 1 && strncmp(headline, worst->subject, strlen(worst->subject)) == 0) {
+    if (t->count == 1 && strcmp(headline, textf(ctl, "%s %s", worst->subject, worst->text)) == 0) {
         return; /* the headline has said everything */
     }
     (void)printf("\n");

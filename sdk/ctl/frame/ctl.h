@@ -412,6 +412,7 @@ struct table {
     struct cell_row *first, *last;
     size_t row_count, column_count;
     size_t widths[COLUMNS_MAX]; /* of the printed columns */
+    const char *omitted;        /* the headings of those that did not fit, or NULL */
     int headed;
     int wraps; /* the last column contains sentences, which are wrapped and not truncated */
 };
@@ -425,7 +426,7 @@ void table_row(struct table *t, char mark, const char *const *cells);
 /* Prints the rows without empty columns. If they are too wide, also omits other columns, beginning
  * with the last. More rows may be added afterwards and printed under the same header. */
 void table_print(struct table *t);
-/* Like table_print, but prints an empty line first if there are rows. */
+/* Like table_print, but prints an empty line first if there are rows, and names omitted columns. */
 void table_print_below(struct table *t);
 /* Returns the part of a text that fits into the width, up to a space. *text becomes the rest, or
  * NULL. */

@@ -67,6 +67,18 @@ static void cut_widest(struct table *t)
     }
 }
 
+static void omit_from(struct table *t, size_t first)
+{
+    t->omitted = t->heads[first];
+    t->widths[first] = 0;
+    for (size_t i = first + 1; i < t->column_count; i++) {
+        if (t->widths[i] > 0) {
+            t->omitted = textf(t->ctl, "%s, %s", t->omitted, t->heads[i]);
+        }
+        t->widths[i] = 0;
+    }
+}
+
 static void measure(struct table *t)
 {
     size_t sum = 0;
@@ -102,9 +114,10 @@ static void measure(struct table *t)
         if (t->widths[i] > left && i > 0) {
             int cut = i + 1 == t->column_count && !t->whole[i] && left >= LAST_MIN;
 
-            t->widths[i] = cut ? left : 0;
-            for (size_t k = i + 1; k < t->column_count; k++) {
-                t->widths[k] = 0;
+            if (cut) {
+                t->widths[i] = left;
+            } else {
+                omit_from(t, i);
             }
             return;
         }
@@ -208,4 +221,8 @@ void table_print_below(struct table *t)
 {
     (void)fputs(t->first == NULL ? "" : "\n", stdout);
     table_print(t);
+    if (t->omitted != NULL) {
+        (void)printf("  A wider terminal would also show %s.\n", t->omitted);
+        t->omitted = NULL;
+    }
 }

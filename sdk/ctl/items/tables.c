@@ -23,7 +23,7 @@ static enum outcome list_run(struct ctl *ctl)
     if (partitions == NULL) {
         return ctl->outcome;
     }
-    table_begin(&t, ctl, "TABLE|>PARTITIONS|TTL|>ITEMS|>MEMORY|INDEXES");
+    table_begin(&t, ctl, "TABLE|>PARTITIONS|>REPLICAS|TTL|>ITEMS|>MEMORY|INDEXES");
     json_array_foreach(tables, i, o)
     {
         int is_known = partitions_size(partitions[i], &items, &bytes) == 0;
@@ -31,7 +31,8 @@ static enum outcome list_run(struct ctl *ctl)
         unknown += !is_known;
         sum += items;
         TABLE_ROW(&t, is_known ? ' ' : '!', s_of(o, "name"),
-                  number_text(ctl, u_of(o, "partitions")), s_of(o, "ttl"),
+                  number_text(ctl, u_of(o, "partitions")),
+                  number_text(ctl, u_of(o, "replication_factor")), s_of(o, "ttl"),
                   is_known ? number_text(ctl, items) : "unknown",
                   is_known ? bytes_text(ctl, bytes) : "unknown",
                   list_text(ctl, json_object_get(o, "indexes"), "name", " "));

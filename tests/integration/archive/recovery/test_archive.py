@@ -78,6 +78,18 @@ def test_backup_on_request_and_its_size_after_a_restart(cluster, bucket):
     assert s.ctl("archive", "backup", "ordres")[0] == 3
 
 
+def test_narrow_terminal_shows_what_a_restore_needs(cluster, bucket, monkeypatch):
+    s, words = with_orders(cluster, bucket)
+    fill(s, "orders-of-the-last-year", range(2), partitions=1)
+    archived(s)
+    monkeypatch.setenv("COLUMNS", "80")
+    said = s.kvsctl("archive", "status", *words, "-o", "table", text=True).stdout
+    assert said.splitlines()[2].split()[:4] == ["TABLE", "CLUSTER", "FROM", "UNTIL"]
+    monkeypatch.setenv("COLUMNS", "60")
+    said = s.kvsctl("archive", "status", *words, "-o", "table", text=True).stdout
+    assert "A wider terminal would also show UNTIL, AGE" in said
+
+
 def test_backup_on_request_waits_for_another_backup(cluster, bucket):
     def archive():
         return s.must("GET", "/v1/cluster/archives")["archives"][0]

@@ -10,8 +10,8 @@ from harness import LAST_RELEASE, RAFT, Cluster, Server, SmallCluster, release, 
 NewCluster = Callable[..., Cluster]
 
 
-def await_level(s: Server) -> None:
-    until("the level", lambda: s.must("GET", "/v1/cluster")["feature_level"] >= 11)
+def await_level(s: Server, level: int = 11) -> None:
+    until("the level", lambda: s.must("GET", "/v1/cluster")["feature_level"] >= level)
 
 
 def test_tables_that_are_filled_alike_differ_in_versions(cluster: NewCluster) -> None:
@@ -59,7 +59,7 @@ def test_factor_follows_unless_it_was_chosen(
 
 def test_older_table_needs_its_factor_confirmed(source: Path, build: Path) -> None:
     with SmallCluster(3, version=release(LAST_RELEASE)) as c:
-        c.create("older", replication_factor=1)
+        c.create("one", replication_factor=1)  # the headline is "one problem"
         c.source = str(source)
         for s in c.servers:
             s.stop()
@@ -67,9 +67,24 @@ def test_older_table_needs_its_factor_confirmed(source: Path, build: Path) -> No
         for s in c.servers:
             s.start()
         reason(s, "too_few_replicas", "may date from a smaller cluster")
+        said = s.kvsctl("cluster", "status", "-o", "table", status=8, text=True).stdout
+        assert "tables change one" in said
+        listed = s.kvsctl("tables", "list", "-o", "table", text=True).stdout
+        head, row = map(str.split, listed.splitlines()[-2:])
+        assert row[head.index("REPLICAS")] == "1"
         c.create("newer", replication_factor=1)
-        s.kvsctl("tables", "change", "older", "--replication-factor", "1")
+        s.kvsctl("tables", "change", "one", "--replication-factor", "1")
         healthy(s)
+
+
+def test_backup_before_the_upgrade_does_not_wait(build: Path, tmp_path: Path) -> None:
+    with SmallCluster(1, version=release(LAST_RELEASE)) as c:
+        (s,) = c.servers
+        c.create("older")
+        await_level(s, 10)
+        s.build = str(build)  # for kvsctl
+        said = s.kvsctl("backup", tmp_path / "backup", "-v", text=True).stderr
+        assert "/backup?" in said and "/backup/pause" not in said
 
 
 def test_replica_waits_for_a_server_with_room(cluster: NewCluster) -> None:
