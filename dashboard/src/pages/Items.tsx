@@ -239,7 +239,7 @@ export function Items() {
           }
           return (
             <>
-              <Query tables={tables} table={table} />
+              <Query key={table.name} tables={tables} table={table} />
               <Contents table={table} mode={mode} />
             </>
           );

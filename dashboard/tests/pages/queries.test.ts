@@ -99,7 +99,7 @@ test('a compound index has a field for each member, and bounds for the next', as
   await page.getByLabel('$.owner equals').fill('u3');
   await page.getByLabel('Begins with').fill('cl');
   await button(page, 'Count').click();
-  await page.getByText('125 matching index entries.').waitFor();
+  await page.getByText('125 matching items.').waitFor();
   await page.getByLabel('$.status equals').fill('open');
   await page.getByLabel('Below').fill('500');
   await page.getByLabel('Order').selectOption('desc');
@@ -107,6 +107,18 @@ test('a compound index has a field for each member, and bounds for the next', as
   await page.getByText('3 items').waitFor();
   expect(await shown(page)).toEqual(['t00403', 't00203', 't00003']);
   expect(errors).toEqual([]);
+});
+
+test('another table is searched by key again', async () => {
+  const indexes = [{ name: 'n', path: '$.n', type: 'number' }];
+
+  await stage.ask('/v1/tables', 'POST', { name: 'next', replication_factor: REPLICAS, indexes });
+  const { page } = await stage.open('viewer', address({ table: 'desk', by: 'inbox' }));
+
+  await page.getByLabel('Table').fill('next');
+  await page.getByLabel('Table').blur();
+  await page.getByRole('option', { name: 'n (number)' }).waitFor({ state: 'attached' });
+  expect(await page.getByLabel('Find by').locator(':checked').allInnerTexts()).toEqual(['key']);
 });
 
 test('an export and a deletion concern only what passes the filter', async () => {

@@ -29,15 +29,12 @@ function Status({ table, scan, text }: { table: Table; scan: Scan; text: string 
 
 const examinedText = (n: number) => `${many(n, 'entry', 'entries')} examined`;
 
-/* An index can have several entries for one item, and a count has all of them. */
 export function Count({ table }: { table: Table }) {
   const { raw } = route.value;
   const stats = raw['sum'] ? [`stats=${raw['sum']}`] : [];
   const scan = useScan(questionPath(table.name, raw, 'count=true', ...stats));
   const { count: n = 0, examined = 0, next, sum = '0' } = scan.progress ?? {};
-  const found = raw['by']
-    ? many(n, 'matching index entry', 'matching index entries')
-    : many(n, 'matching item');
+  const found = many(n, 'matching item');
   const summed = raw['sum'] ? `, in which ${text(route.value, 'sum')} adds up to ${sum}` : '';
 
   if (scan.error) {
