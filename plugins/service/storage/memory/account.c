@@ -11,7 +11,7 @@
 #define LARGE_WRITE    (1u << 20) /* a smaller one is admitted whenever the server is not full */
 #define SMALL_REMOVAL  (8u << 20) /* is never refused */
 #define ALLOCATOR_PART 16u
-#define PROGRAM_PART   24u
+#define SMALL_SERVER   (128u << 20)
 #define PROGRAM_SIZE   (24u << 20)
 #define URGENT_MAX     50 /* percent by which caches shrink at a time above the limit */
 
@@ -48,10 +48,11 @@ static void sum_change(_Atomic uint64_t *sum, uint64_t from, uint64_t to)
 
 /* ---- figures --------------------------------------------------------------------------------- */
 
-/* What is left to the program itself. A small server cannot spare all of that. */
+/* What is left to the program itself. A small server cannot spare that, or it would refuse large
+ * writes that fit below its limit. */
 static uint64_t program_of(uint64_t used)
 {
-    return smaller(used / PROGRAM_PART, PROGRAM_SIZE);
+    return smaller(left_of(used, SMALL_SERVER) / 16, PROGRAM_SIZE);
 }
 
 static struct balance balance_of(const struct account *a)
@@ -291,7 +292,7 @@ uint64_t account_wanted(const struct account *a)
         return held_max == 0 ? 0 : left_of(account_limit(a), held_max);
     }
     marks = marks_of(account_limit(a), 0);
-    wanted += sum_read(&a->bodies) + marks.refuse / ALLOCATOR_PART;
+    wanted += sum_read(&a->bodies) + marks.refuse / ALLOCATOR_PART + program_of(marks.refuse);
     return left_of(wanted, marks.ceiling - marks.refuse);
 }
 
