@@ -18,7 +18,7 @@ def buy(tx: kvs.Transaction) -> None:  # both items change, or neither
 client.transaction(buy)
 print([item.key for item in store.query("state", eq="open", where="@.cents > 100")])
 
-for now in store.live("state", eq="open"):  # the result, and then each change of it
+for now in store.live("state", eq="open"):  # the result, again after each change
     print(len(now.items), "open")
     if not now.items:
         break
