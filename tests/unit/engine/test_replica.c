@@ -3,7 +3,9 @@
  * The log of a partition on three replicas, under any schedule: one leader at a time writes, others
  * fetch, leaders change, nodes crash, recover and are rebuilt, journals are slow or full, snapshots
  * are taken. */
+#include "holds/steps.h"
 #include "replica_logs.h"
+#include "transaction.h"
 
 /* ---- random schedules ------------------------------------------------------------------------ */
 
@@ -380,6 +382,81 @@ static void test_replica__r16_expires_at_a_change_of_leaders__write_comes_again(
     end();
 }
 
+static int look(void *state, struct kvs_txn *txn, struct kvs_slice input, struct kvs_buf *output,
+                struct kvs_error *err)
+{
+    struct kvs_txn_item item;
+
+    (void)state;
+    (void)output;
+    (void)err;
+    assert_false(txn->peek(txn, input, &item));
+    return 0;
+}
+
+static void on_unexpected(struct write_batch *wb, int rc)
+{
+    (void)wb;
+    fail_msg("answered with %d", rc);
+}
+
+/* Returns how a procedure that looks for the key is answered. */
+static int look_with_procedure(struct partition *p, const char *key, struct kvs_arena *arena)
+{
+    static const struct kvs_procedure_ops LOOK = {.size = sizeof LOOK, .run = look};
+    struct procedure_call call = {.wb = {.acks = 2, .arena = arena, .cb = on_unexpected},
+                                  .procedure.ops = &LOOK,
+                                  .input = kvs_slice_str(key),
+                                  .is_read_only = 1};
+
+    assert_int_equal(partition_run(p, &call), 0);
+    return partition_answer(p, &call);
+}
+
+/* R16: a leader that cannot commit lacks the renewal of an item, and the leader that has it is
+ * elected again. No kind of read may have reported in between that the item has expired. */
+static void test_replica__r16_renewal_survives_another_leader__never_seen_expired(void **state)
+{
+    struct write_op put = op_put("lock", "1"), get = op_of(WRITE_GET, "lock");
+    struct request r = {.fired = 0}, renewal = {.fired = 0};
+    struct item_view item;
+
+    (void)state;
+    begin(1);
+    heal();
+    put.expires_at_ms = world_now(&w) + 1000;
+    kvs_arena_init(&r.arena, w.conf.host, NULL, 0);
+    kvs_arena_init(&renewal.arena, w.conf.host, NULL, 0);
+    r.wb = (struct write_batch){.ops = &put, .count = 1, .acks = 2, .arena = &r.arena};
+    r.wb.cb = on_answered;
+    assert_int_equal(partition_write(nodes[0].p, &r.wb), 0);
+    heal();
+    put = op_put("lock", "2");
+    renewal.wb = (struct write_batch){.ops = &put, .count = 1, .acks = 2, .arena = &renewal.arena};
+    renewal.wb.cb = on_answered;
+    assert_int_equal(partition_write(nodes[0].p, &renewal.wb), 0);
+    settle(0);
+    elect(1);
+    partition_refuse_all(nodes[1].p, 1);
+    (void)kvs_mock_run(w.mock, 1000);
+
+    r.wb = (struct write_batch){.ops = &get, .count = 1, .acks = 2, .reads = 1, .arena = &r.arena};
+    r.wb.cb = on_answered;
+    assert_int_equal(partition_write(nodes[1].p, &r.wb), 0);
+    assert_int_equal(get.result, WRITE_UNDECIDED);
+    assert_int_equal(partition_await_reads(nodes[1].p, &r.wb), KVS_ENOREPLICAS);
+    assert_int_equal(look_with_procedure(nodes[1].p, "lock", &r.arena), KVS_ENOREPLICAS);
+
+    partition_refuse_all(nodes[1].p, 0);
+    elect(0);
+    heal();
+    assert_true(partition_get(nodes[0].p, get.key, get.partition_key, READ_COMMITTED, &item));
+    assert_true(kvs_slice_eq_str(item.value, "2"));
+    request_fini(&r);
+    request_fini(&renewal);
+    end();
+}
+
 /* Whatever happens, acknowledged writes survive and the replicas are equal in the end. */
 static void test_replica__any_schedule__replicas_agree(void **state)
 {
@@ -414,6 +491,7 @@ int main(void)
         cmocka_unit_test(test_replica__gets_alone__depend_on_no_write),
         cmocka_unit_test(test_replica__repeat_of_a_committed_write__needs_no_lease),
         cmocka_unit_test(test_replica__r16_expires_at_a_change_of_leaders__write_comes_again),
+        cmocka_unit_test(test_replica__r16_renewal_survives_another_leader__never_seen_expired),
     };
 
     return cmocka_run_group_tests_name("replica", tests, NULL, NULL);

@@ -549,8 +549,8 @@ int partition_get(struct partition *p, struct kvs_slice key, struct kvs_slice pa
                   uint32_t read, struct item_view *ret_item);
 
 /* For a strong read that found nothing: returns 1 if the committed version has expired, but a newer
- * one that replaces it is not committed yet, or an intent holds it. Then try the read again.
- * Otherwise the item would seem to disappear and come back. */
+ * one that replaces it is not committed yet, an intent holds it, or the leader is too new to know.
+ * Then try the read again. Otherwise the item would seem to disappear and come back. */
 int partition_undecided(const struct partition *p, struct kvs_slice key,
                         struct kvs_slice partition_key);
 

@@ -137,7 +137,7 @@ int part_missing(const struct storage *s, uint32_t first_id);
     "is about to expire: nothing was written, try again"
 #define UNCONFIRMED "this server may no longer be the leader"
 #define LEADERLESS  "this partition has no leader: kvsctl cluster status says why"
-#define UNDECIDED   "an item has expired, and a newer version of it is not committed yet"
+#define UNDECIDED   "an item has expired, but a write that renews it may still be committed"
 #define DISK_FULL                                                                                  \
     "the disk of this server is full: writes are refused until there is space; reads and deletes " \
     "still work"

@@ -63,7 +63,7 @@ int partition_await_reads(struct partition *p, struct write_batch *wb)
     for (uint32_t i = 0; p->hw < p->leo && i < wb->count; i++) {
         const struct item *it = newest_version(p, wb->ops[i].key, wb->ops[i].partition_key);
 
-        if (it != NULL && item_pending(p, it)) {
+        if (it != NULL && (item_pending(p, it) || version_undecided(p, it, kvs_now_ms(p->host)))) {
             return partition_await_log(p, wb);
         }
     }
