@@ -64,16 +64,17 @@ def main() -> int:
     source, build = (Path(word).resolve() for word in sys.argv[1:3])
     plan = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
     tree = build / "released" / f"tests-{plan['release']}"
-    for entry in plan["adapted"] + plan["left_out"]:
+    adapted, left_out = plan.get("adapted", []), plan.get("left_out", [])
+    for entry in adapted + left_out:
         check_reason(entry, (source / "etc/upgrading.md").read_text())
     build_release(source, plan["release"], tree)
     run(tree, "git", "checkout", "--quiet", ".")
-    for entry in plan["adapted"]:
+    for entry in adapted:
         adapt(tree, entry)
     programs_copy(build, tree / "build")
-    left_out = "|".join(entry["tests"] for entry in plan["left_out"])
+    names = "|".join(entry["tests"] for entry in left_out)
     words = ["ctest", "--output-on-failure", "--no-tests=error", "-L", "^integration$"]
-    words += ["-LE", "^long$", "-E", f"^({left_out})$"]
+    words += ["-LE", "^long$", "-E", f"^({names})$"]
     words += ["-j", str(3 * len(os.sched_getaffinity(0))), *sys.argv[3:]]
     return subprocess.run(words, cwd=tree / "build").returncode
 
