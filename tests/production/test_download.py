@@ -193,7 +193,7 @@ def test_the_archive_brings_back_what_all_servers_have_lost(kvs, tmp_path, is_cl
         kvs.start(command.split(" --join")[0])
     kvs.expect(voters, str(len(starts)))
     kvs.expect("bin/kvsctl cluster status", "healthy")
-    lost = re.search(r"redis-0 .* (\w+)", kvs.run(f"{status} -o table"))[1]
+    lost = re.search(r"redis-0 +(\w+)", kvs.run(f"{status} -o table"))[1]
     kvs.run(restore.replace(" ID ", f" {lost} "))
     kvs.expect(f"{redis} json.get cart", "[1]")
     kvs.expect("bin/kvsctl settings list", '"77s"')
