@@ -7,11 +7,15 @@ import re
 import shlex
 import subprocess
 import time
+from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from harness import WAIT_S, Server
+from harness import WAIT_S, Server, Version
+
+REQUEST = re.compile(r"^([A-Z]+ http\S+)  \d+ (\S+).*\n", re.MULTILINE)  # as -v logs it
+UNKNOWN = ("resource_not_found", "unknown_parameter")
 
 
 @dataclass(frozen=True)
@@ -72,14 +76,20 @@ def facts_of(result: str, output: Path, s: Server) -> set[str]:
     return summary([(row.get("key"), row.get("value")) for row in rows])
 
 
-def run(name: str, command: Command, s: Server, copy: int) -> Outcome:
+def repeated_in_vain(log: str) -> list[str]:
+    """The requests that were sent again, although the server does not know them."""
+    sent = Counter(what for what, code in REQUEST.findall(log) if code in UNKNOWN)
+    return [f"{what} ({count} times)" for what, count in sent.items() if count > 1]
+
+
+def run(tool: Version, name: str, command: Command, s: Server, copy: int) -> Outcome:
     def filled(text: str) -> str:
         return text.replace("$N", str(copy)).replace("$DB", str(copy + 2))
 
     folder = Path(s.cluster.folder)
     output, errors = folder / f"{name}-{copy}.out", folder / f"{name}-{copy}.err"
     given = f"{folder}/{command.reads}-{copy}.out" if command.reads else os.devnull
-    words = [s.cluster.build + "/bin/kvsctl", "--endpoint", s.url]
+    words = [tool.build + "/bin/kvsctl", "-v", "--endpoint", s.url]
     words += shlex.split(filled(command.words))
     env = {"PATH": os.environ["PATH"], "HOME": str(folder), "TMPDIR": f"{folder}/tmp"}
     with open(given) as stdin, open(output, "w") as stdout, open(errors, "w") as stderr:
@@ -93,6 +103,8 @@ def run(name: str, command: Command, s: Server, copy: int) -> Outcome:
         if time.monotonic() > end:
             job.kill()
     if job.returncode != 0:
-        said = " ".join(errors.read_text().split())[:200]
+        said = " ".join(REQUEST.sub("", errors.read_text()).split())[:200]
         return Outcome(f"exits with {job.returncode}: {said}", frozenset(), most)
+    if requests := repeated_in_vain(errors.read_text()):
+        return Outcome(f"repeats the unknown {requests[0]}", frozenset(), most)
     return Outcome("", frozenset(facts_of(filled(command.result), output, s)), most)

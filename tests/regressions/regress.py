@@ -13,7 +13,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "lib"))
 
-from harness import Version, release  # noqa: E402
+from harness import LAST_RELEASE, Version, release  # noqa: E402
 from outcomes import Command, Outcome, run  # noqa: E402
 from strains import CONDITIONS, Condition, server_under  # noqa: E402
 
@@ -23,9 +23,10 @@ MEMORY_FACTOR, MEMORY_SLACK = 1.5, 16 << 20
 
 def outcomes_of(version: Version, condition: Condition) -> dict[str, list[Outcome]]:
     copies = range(condition.copies)
-    with server_under(condition, version) as s, ThreadPoolExecutor(len(copies)) as pool:
+    server = release(LAST_RELEASE) if condition.has_former_server else version
+    with server_under(condition, server) as s, ThreadPoolExecutor(len(copies)) as pool:
         return {
-            name: list(pool.map(partial(run, name, Command(**row), s), copies))
+            name: list(pool.map(partial(run, version, name, Command(**row), s), copies))
             for name, row in PLAN["commands"].items()
         }
 

@@ -19,6 +19,7 @@ class Condition:
     is_full: bool = False
     is_busy: bool = False
     has_temporary_folder: bool = True
+    has_former_server: bool = False  # also for the kvsctl of this build
 
 
 CONDITIONS = {
@@ -27,6 +28,7 @@ CONDITIONS = {
     "full": Condition(is_full=True),
     "busy": Condition(is_busy=True),
     "no_tmp": Condition(has_temporary_folder=False),
+    "former_server": Condition(has_former_server=True),
 }
 
 
