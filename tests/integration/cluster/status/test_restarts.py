@@ -62,7 +62,7 @@ class Trial:
     def __init__(self, c, seed):
         self.c, self.rng, self.links, self.keys = c, random.Random(seed), Links(c), {}
         filled(c.__enter__(), "three", partitions=3)
-        self.holder = None
+        self.holder, self.mended = None, []
         if self.rng.random() < 0.7:
             filled(c, "single", replication_factor=1)
             self.holder = c.leader("single")
@@ -71,8 +71,10 @@ class Trial:
         return self.c.servers, []
 
     def crash(self):
+        """The metadata may not have recorded yet that a server has its key again."""
         kill(down := self.rng.choice(self.c.servers))
-        return [down], [s for s in self.c.servers if s is not down]
+        permitted = [] if down in self.mended else [down]
+        return permitted, [s for s in self.c.servers if s is not down]
 
     def cut(self, kinds, code):
         leader, one, other = followers_of(self.c)
@@ -115,6 +117,7 @@ class Trial:
 
     def mend(self):
         self.links.heal()
+        self.mended = list(self.keys)
         while self.keys:
             s, keys = self.keys.popitem()
             s.set_keys(*keys)
