@@ -8,8 +8,8 @@
  * random seed for each instance, so that clients cannot cause collisions on purpose.
  *
  * The hash table is resized incrementally: a second one is allocated, and each change moves a few
- * slots, so that operations rarely take long. If the second table is full before that is finished,
- * a single operation moves the rest. While both tables exist, a key is in exactly one of them. */
+ * slots, so that no operation takes long. The second table has room for all entries that can be
+ * added meanwhile. While both tables exist, a key is in exactly one of them. */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -149,24 +149,20 @@ static void move_some(struct kvs_index_map *m)
 /* Makes room for one more entry. After KVS_ENOMEM, nothing has changed. */
 static int make_room(struct kvs_index_map *m)
 {
-    uint64_t cap = m->now.cap, count;
+    uint64_t cap = m->now.cap, count = m->now.used;
+    uint64_t added_max = cap / MOVES + 1; /* until all slots are moved */
     struct table fresh;
     int rc;
 
-    if (m->old.cap != 0 && (m->now.taken + 1) * 8 <= m->now.cap * 7) {
-        return 0; /* entries are still being moved, and there is room */
+    if (m->old.cap != 0) {
+        KVS_ASSERT(m->host, m->now.taken + m->old.used < cap / 2);
+        return 0;
     }
-    while (m->old.cap != 0) {
-        /* The new table is full, although not all entries were moved yet. This can happen after
-         * many deletes. Move the rest now. */
-        move_some(m);
-    }
-    count = m->now.used;
     if (cap != 0 && (m->now.taken + 1) * 8 <= cap * 7 && (cap <= CAP_MIN || count * 16 >= cap)) {
         return 0;
     }
     cap = CAP_MIN;
-    while ((count + 1) * 2 > cap) {
+    while ((count + added_max) * 2 > cap) {
         cap *= 2;
     }
     rc = table_make(m, &fresh, cap);
