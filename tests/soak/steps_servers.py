@@ -124,9 +124,21 @@ def grow(w: World, rng: Random) -> None:
 
 @step(lambda w: not w.is_upgraded(), cards=6, before_upgrade=True)
 def upgrade(w: World, rng: Random) -> None:
+    def level() -> int:
+        return int(w.get("cluster")["feature_level"])
+
+    before = level()
     for server in rng.sample(w.servers, len(w.servers)):
+        w.wait_healthy()
         server.version = w.options.version
-        restart(w, server)
+        server.stop()
+        server.start()
+        w.wait_ready(server)
+    w.patiently(lambda: soon(level() > before, "the feature level has not risen"))
+    for table in w.tables.values():
+        if table.factor < 3:  # otherwise the status asks whether that is intended
+            set_factor(w, table, table.factor)
+    w.wait_healthy()
 
 
 @step(all_well, lambda w: len(w.servers) == 3)
