@@ -209,6 +209,9 @@ def recreate_all(
         delete(w, name)
         bring_back(name)
         w.tables[name] = table
+    for name in names_of(s):
+        if w.tables[name].is_archived:  # a new table first needs a backup of its own
+            wait_for_archive(w, name, now_ms())
     yield from ()
 
 
