@@ -133,12 +133,14 @@ def consume_stream(w: World, rng: Random) -> None:
         ("DEL", "events"),
         ("XGROUP", "CREATE", "events", "workers", 0, "MKSTREAM"),
         *(("XADD", "events", n, "n", n) for n in range(1, size + 1)),
-        ("XREADGROUP", "GROUP", "workers", "first", "STREAMS", "events", ">"),
-        ("XAUTOCLAIM", "events", "workers", "second", 0, 0, "COUNT", size // 3),
-        ("XACK", "events", "workers", *done),
     ]
+    read = "XREADGROUP", "GROUP", "workers", "first", "STREAMS", "events", ">"
+    claim = "XAUTOCLAIM", "events", "workers", "second", 0, 0, "COUNT", size // 3
     w.site.note(f"# a group reads {size} entries, and acknowledges {len(done)}")
     w.redis(0, *commands)
+    while w.redis(0, read) != [None]:  # a server with little room delivers fewer
+        pass
+    w.redis(0, claim, ("XACK", "events", "workers", *done))
     w.pending = [n for n in range(1, size + 1) if n not in done]
 
 
