@@ -113,6 +113,21 @@ void buffer_compact(struct kvs_buf *b, size_t *used)
     }
 }
 
+void buffer_shrink(struct kvs_buf *b)
+{
+    struct kvs_buf small;
+
+    if (b->cap <= KEPT_SIZE_MAX || b->len > b->cap / 4 || b->failed) {
+        return;
+    }
+    kvs_buf_init(&small, b->host, b->tag);
+    kvs_buf_append(&small, b->ptr, b->len);
+    if (!small.failed) {
+        kvs_buf_fini(b);
+        *b = small;
+    }
+}
+
 /* ---- life cycle ------------------------------------------------------------------------------ */
 
 void conn_hold(struct conn *c)
