@@ -16,7 +16,8 @@
 #include "kvs/service.h"
 #include "kvs/support.h"
 
-#define RUNS 9u
+#define RUNS      9u
+#define BODY_SIZE 160u
 
 const struct kvs_plugin *kvs_plugin_entry(void);
 
@@ -93,6 +94,15 @@ static json_int_t epoch_of(struct bench *b, uint64_t i)
     return epoch;
 }
 
+/* `more` has further members, each after a comma. */
+static void heartbeat_write(struct bench *b, uint64_t i, const char *more, char body[BODY_SIZE])
+{
+    (void)snprintf(body, BODY_SIZE,
+                   "{\"id\":\"storage-%" PRIu64 "\",\"node_epoch\":%" JSON_INTEGER_FORMAT
+                   ",\"level\":%u%s}",
+                   i, epoch_of(b, i), KVS_FEATURE_LEVEL, more);
+}
+
 static void setup(struct bench *b)
 {
     static const uint64_t CONF[4] = {600000};
@@ -137,13 +147,10 @@ static void read_version(struct bench *b, char *text, size_t size)
  * time would be measured, so they report all maps in advance. */
 static void nodes_keep_up(struct bench *b)
 {
-    char body[120];
+    char body[BODY_SIZE];
 
     for (uint64_t i = 0; i < b->nodes; i++) {
-        (void)snprintf(body, sizeof body,
-                       "{\"id\":\"storage-%" PRIu64 "\",\"node_epoch\":%" JSON_INTEGER_FORMAT
-                       ",\"version\":1000000000}",
-                       i, epoch_of(b, i));
+        heartbeat_write(b, i, ",\"version\":1000000000", body);
         ask(b, "nodes.heartbeat", body, NULL, 200);
     }
 }
@@ -205,12 +212,10 @@ static void bench_move(struct bench *b)
 
 static void bench_heartbeats(struct bench *b)
 {
-    json_int_t epoch = epoch_of(b, 3);
     double took[RUNS];
-    char body[120];
+    char body[BODY_SIZE];
 
-    (void)snprintf(body, sizeof body,
-                   "{\"id\":\"storage-3\",\"node_epoch\":%" JSON_INTEGER_FORMAT "}", epoch);
+    heartbeat_write(b, 3, "", body);
     for (uint32_t r = 0; r < RUNS; r++) {
         double t = now_ms();
 
@@ -225,16 +230,12 @@ static void bench_heartbeats(struct bench *b)
 static void bench_fence(struct bench *b)
 {
     double took[RUNS];
-    char body[120];
+    char body[BODY_SIZE];
 
     for (uint32_t r = 0; r < RUNS; r++) {
-        json_int_t epoch = epoch_of(b, r);
         double t;
 
-        (void)snprintf(body, sizeof body,
-                       "{\"id\":\"storage-%u\",\"node_epoch\":%" JSON_INTEGER_FORMAT
-                       ",\"failed\":true}",
-                       r, epoch);
+        heartbeat_write(b, r, ",\"failed\":true", body);
         t = now_ms();
         ask(b, "nodes.heartbeat", body, NULL, 409);
         took[r] = now_ms() - t;
