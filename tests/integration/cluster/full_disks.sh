@@ -20,6 +20,9 @@ cluster_start 1 3
 table_create '{"name":"t","partitions":3,"replication_factor":3,"min_in_sync_replicas":2}'
 wait_isr t 3
 wait_for 60 "a write" put kept
+for n in $(seq 20); do
+    wait_for 60 "a write" put "session-$n?ttl=8s"
+done
 for name in $(names_of storage); do
     node_fault "$name" write=full
 done
@@ -31,6 +34,7 @@ done
 # A server whose followers had records that its own disk refused hands over once.
 [ "$(registrations)" -le 9 ] || fail "the servers have registered $(registrations) times"
 wait_for 60 "a read on full disks" node_get storage-1 /v1/tables/t/items/kept -o /dev/null
+wait_for 30 "a count on full disks, of items that have partly expired" says '.count == 1 and .next == null' storage '/v1/tables/t/items?count=true'
 for name in $(names_of storage); do
     node_fault "$name"
 done
