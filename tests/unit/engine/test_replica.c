@@ -457,6 +457,51 @@ static void test_replica__r16_renewal_survives_another_leader__never_seen_expire
     end();
 }
 
+/* The same if a full disk has refused the first record of the leader, so that nothing is pending. */
+static void test_replica__r16_first_record_is_refused__never_seen_expired(void **state)
+{
+    struct write_op put = op_put("lock", "1"), get = op_of(WRITE_GET, "lock");
+    struct request r = {.fired = 0}, renewal = {.fired = 0};
+    struct item_view item;
+    int was_missing;
+
+    (void)state;
+    begin(1);
+    heal();
+    put.expires_at_ms = world_now(&w) + 1000;
+    kvs_arena_init(&r.arena, w.conf.host, NULL, 0);
+    kvs_arena_init(&renewal.arena, w.conf.host, NULL, 0);
+    r.wb = (struct write_batch){.ops = &put, .count = 1, .acks = 2, .arena = &r.arena};
+    r.wb.cb = on_answered;
+    assert_int_equal(partition_write(nodes[0].p, &r.wb), 0);
+    heal();
+    put = op_put("lock", "2");
+    renewal.wb = (struct write_batch){.ops = &put, .count = 1, .acks = 2, .arena = &renewal.arena};
+    renewal.wb.cb = on_answered;
+    assert_int_equal(partition_write(nodes[0].p, &renewal.wb), 0);
+    settle(0);
+    elect(1);
+    run_round();
+    journal_fail(&nodes[1].journal, KVS_ENOSPC);
+    (void)kvs_mock_run(w.mock, 1000);
+    assert_int_equal(partition_leo(nodes[1].p), partition_epoch_start(nodes[1].p));
+
+    r.fired = 0;
+    r.wb = (struct write_batch){.ops = &get, .count = 1, .acks = 2, .arena = &r.arena};
+    r.wb.cb = on_answered;
+    assert_int_equal(partition_observe(nodes[1].p, &r.wb, 0), 0);
+    was_missing = partition_await_reads(nodes[1].p, &r.wb) == 0 && r.fired == 1 && r.rc == 0 &&
+                  get.result == WRITE_NOT_FOUND;
+
+    elect(0);
+    heal();
+    assert_true(partition_get(nodes[0].p, get.key, get.partition_key, READ_COMMITTED, &item));
+    assert_false(was_missing);
+    request_fini(&r);
+    request_fini(&renewal);
+    end();
+}
+
 /* Whatever happens, acknowledged writes survive and the replicas are equal in the end. */
 static void test_replica__any_schedule__replicas_agree(void **state)
 {
@@ -492,6 +537,7 @@ int main(void)
         cmocka_unit_test(test_replica__repeat_of_a_committed_write__needs_no_lease),
         cmocka_unit_test(test_replica__r16_expires_at_a_change_of_leaders__write_comes_again),
         cmocka_unit_test(test_replica__r16_renewal_survives_another_leader__never_seen_expired),
+        cmocka_unit_test(test_replica__r16_first_record_is_refused__never_seen_expired),
     };
 
     return cmocka_run_group_tests_name("replica", tests, NULL, NULL);
