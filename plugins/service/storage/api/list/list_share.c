@@ -115,7 +115,7 @@ static int walk(struct share *sh, struct parsed_forms *forms, struct heap *h)
         const struct partition_cursor *c = &((struct source *)h->at[0].source)->cursor;
         struct kvs_slice position = h->at[0].position;
 
-        if (c->undecided) { /* the page ends before this item */
+        if (c->undecided && !q->is_from_any) { /* the page ends before this item */
             sh->more = sh->is_blocked = share_row_count(sh) > 0;
             sh->undecided = share_row_count(sh) == 0;
             return 0;
