@@ -291,6 +291,11 @@ static int txn_confirm(struct kvs_txn *txn)
     return 1;
 }
 
+static void txn_see_expiry(struct kvs_txn *txn)
+{
+    (void)txn;
+}
+
 /* Each look takes a microsecond, so that a procedure reaches its time limits. */
 static uint64_t txn_pace(struct kvs_txn *txn)
 {
@@ -335,6 +340,7 @@ struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m)
                               .pace = txn_pace,
                               .choose_id = txn_choose_id,
                               .confirm = txn_confirm,
+                              .see_expiry = txn_see_expiry,
                               .writes_max = KVS_UNIT_WRITES_MAX,
                               .size_max = KVS_UNIT_SIZE_MAX,
                               .value_size_max = KVS_VALUE_SIZE_MAX};

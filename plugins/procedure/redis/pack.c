@@ -110,7 +110,7 @@ static int marker_visit(struct pass *p, const struct kvs_txn_item *marker)
     if (marker->key.len != MARKER_KEY_SIZE || !item_peek(p->call.txn, marker->value, &head) ||
         !head_read(&head, &k) || !has_named_entries(k.type) || k.leaves == LEAVES_COMPACT ||
         !k.is_spread || memcmp(k.id, marker->key.ptr + PREFIX_SIZE, ID_SIZE) != 0 ||
-        is_spent(&head, p->call.txn->now_ms)) {
+        is_spent_at(&head, p->call.txn->now_ms)) {
         return 1;
     }
     k.call = &p->call;

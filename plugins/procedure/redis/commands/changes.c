@@ -394,7 +394,7 @@ void changes_notice(struct database *db, const struct kvs_txn_change *told)
     if (before != NULL && before->expires_at_ms != 0 && before->expires_at_ms <= now_ms) {
         notify(db, NOTIFY_EXPIRED, "expired", change.key);
         before = NULL;
-    } else if (is_spent(&former, now_ms)) {
+    } else if (is_spent_at(&former, now_ms)) {
         changes_tell_fields(db, former.key, FIELDS_EXPIRED | FIELDS_GONE);
         before = NULL;
     } else if (told->cause == KVS_CAUSE_REMOVED) {

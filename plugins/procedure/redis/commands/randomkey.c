@@ -41,7 +41,7 @@ static int key_settle(struct call *c, struct kvs_txn_cursor *at)
     for (uint32_t wraps = 0; wraps < 2 && call_spend(c, 1);) {
         struct kvs_txn_item item = item_unwrap(at->item);
 
-        if (!is_spent(&item, c->txn->now_ms)) {
+        if (!is_spent(c->txn, &item)) {
             return 1;
         }
         if (!c->txn->next(c->txn, at) || !is_key(at)) {
@@ -82,7 +82,7 @@ static int key_draw(struct call *c, struct kvs_txn_cursor *at)
         if (has_key && found <= drawn) {
             struct kvs_txn_item item = item_unwrap(at->item);
 
-            if (!is_spent(&item, txn->now_ms)) {
+            if (!is_spent(txn, &item)) {
                 return 1;
             }
         } else {

@@ -324,8 +324,8 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
         struct kvs_txn_item item = item_unwrap(at->item);
         struct kvs_slice key = redis_key(item.key);
 
-        if (is_in_reach(c, at->item.key) && !is_spent(&item, c->txn->now_ms) &&
-            is_wanted(c, s, key) && (s->type.ptr == NULL || type_is_named(c, &item, s->type))) {
+        if (is_in_reach(c, at->item.key) && !is_spent(c->txn, &item) && is_wanted(c, s, key) &&
+            (s->type.ptr == NULL || type_is_named(c, &item, s->type))) {
             if (s->page != NULL && !page_takes(s->page, ENTRY_FRAME_SIZE + key.len, 0)) {
                 break;
             }

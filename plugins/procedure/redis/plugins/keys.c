@@ -68,7 +68,7 @@ static void key_describe(struct call *c, struct kvs_txn_item stored, struct kvs_
 
     stored.key = call_copy(c, stored.key);
     item = item_unwrap(stored);
-    if (call_has_failed(c) || is_spent(&item, c->txn->now_ms)) {
+    if (call_has_failed(c) || is_spent(c->txn, &item)) {
         return;
     }
     *ret = (struct kvs_command_key){.name = redis_key(item.key),

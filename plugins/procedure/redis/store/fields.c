@@ -42,12 +42,29 @@ static struct kvs_slice ordinal_of(uint64_t ms, char room[ORDINAL_SIZE_MAX])
     return kvs_slice(room, ordinal_put(room, ms));
 }
 
-int is_spent(const struct kvs_txn_item *item, uint64_t now_ms)
+static int have_all_passed(const struct deadlines *d, uint64_t now_ms)
+{
+    return d->end_ms != 0 && d->end_ms <= now_ms;
+}
+
+int is_spent_at(const struct kvs_txn_item *item, uint64_t now_ms)
 {
     struct collection k;
 
-    return has_deadlines(item) && head_read(item, &k) && k.deadlines.end_ms != 0 &&
-           k.deadlines.end_ms <= now_ms;
+    return has_deadlines(item) && head_read(item, &k) && have_all_passed(&k.deadlines, now_ms);
+}
+
+int is_spent(struct kvs_txn *txn, const struct kvs_txn_item *item)
+{
+    struct collection k;
+
+    if (!has_deadlines(item) || !head_read(item, &k)) {
+        return 0;
+    }
+    if (k.deadlines.count > 0 && k.deadlines.first_ms <= txn->now_ms) {
+        txn->see_expiry(txn);
+    }
+    return have_all_passed(&k.deadlines, txn->now_ms);
 }
 
 /* ---- one field ------------------------------------------------------------------------------- */

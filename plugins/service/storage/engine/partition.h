@@ -475,6 +475,8 @@ int partition_knows_history(const struct partition *p, uint64_t offset);
 void partition_followers_full(struct partition *p, uint32_t are_full);
 /* R14: whether enough other replicas are in sync that a commit shows that this one still leads. */
 void partition_witnessed(struct partition *p, uint32_t is_witnessed);
+/* R16: whether all other replicas have fetched in this epoch, so none has a write that it lacks. */
+void partition_compared(struct partition *p, uint32_t are_all_compared);
 
 /* Appends batches to b, starting with the one that contains `from`: at least one, and about
  * max_bytes. Returns 0, with nothing appended if there is nothing new, or KVS_ENOTFOUND if the

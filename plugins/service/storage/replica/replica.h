@@ -35,7 +35,7 @@ struct replica {
     /* This leader has already asked it to follow from the oldest batch of the journal
      * (lead_gives_history). */
     uint32_t had_history;
-    uint32_t is_compared; /* R21: it has fetched in this epoch, and its log is not fuller */
+    uint32_t is_compared; /* R16, R21: it has fetched in this epoch; its log is not fuller */
 };
 
 /* What a leader knows about its partition, during one epoch (lead.c). */

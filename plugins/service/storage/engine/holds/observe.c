@@ -60,11 +60,11 @@ int partition_await_reads(struct partition *p, struct write_batch *wb)
 {
     int rc;
 
-    for (uint32_t i = 0; p->hw < p->leo && i < wb->count; i++) {
+    for (uint32_t i = 0; (p->hw < p->leo || may_lack_renewals(p)) && i < wb->count; i++) {
         const struct item *it = newest_version(p, wb->ops[i].key, wb->ops[i].partition_key);
 
         if (it != NULL && (item_pending(p, it) || version_undecided(p, it, kvs_now_ms(p->host)))) {
-            return partition_await_log(p, wb);
+            return cannot_decide_expiry(p) ? KVS_ENOTLEADER : partition_await_log(p, wb);
         }
     }
     rc = confirm_batch(p, wb);
