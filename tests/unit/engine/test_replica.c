@@ -457,7 +457,7 @@ static void test_replica__r16_renewal_survives_another_leader__never_seen_expire
     end();
 }
 
-/* The same if a full disk has refused the first record of the leader, so that nothing is pending. */
+/* The same if a full disk has refused the first record of the leader, so nothing is pending. */
 static void test_replica__r16_first_record_is_refused__never_seen_expired(void **state)
 {
     struct write_op put = op_put("lock", "1"), get = op_of(WRITE_GET, "lock");
