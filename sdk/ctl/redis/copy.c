@@ -28,13 +28,26 @@ static struct counts counts_of(struct move *m, struct side *s)
 /* Copies all keys. Returns whether any program has written to the source meanwhile. */
 static int read_once(struct move *m, const char *subject)
 {
-    uint64_t before = counts_of(m, m->source).records, after;
+    int is_kvs = m->source->kind == &KVS_SIDE, has_changed;
+    struct marks marks = {0};
+    uint64_t before = 0, after;
 
+    if (is_kvs) {
+        marks_await_writes(&marks, m);
+    } else {
+        before = counts_of(m, m->source).records;
+    }
     move_progress(m, subject);
     read_all(m);
     move_note_unused_patterns(m);
-    after = counts_of(m, m->source).records; /* a snapshot of a server resets it */
-    return after != before && after > 0 && is_fine(&m->trouble);
+    if (is_kvs) {
+        has_changed = marks_show_writes(&marks);
+    } else {
+        after = counts_of(m, m->source).records; /* a snapshot of a server resets it */
+        has_changed = after != before && after > 0;
+    }
+    marks_end(&marks);
+    return has_changed && is_fine(&m->trouble);
 }
 
 /* ---- from a file ----------------------------------------------------------------------------- */

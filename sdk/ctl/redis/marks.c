@@ -75,8 +75,18 @@ const struct tracker CLIENT_TRACKER = {begin_tracking, collect_messages, .misses
 
 /* ---- kvs ------------------------------------------------------------------------------------- */
 
-static void mark_item(struct marks *k, struct kvs_slice key)
+/* The server itself removes what has expired, and the parts of deleted collections. */
+static int is_upkeep(struct kvs_slice key, const char *kind)
 {
+    struct kvs_slice prefix = kvs_slice(key.ptr, key.len < PREFIX_SIZE ? key.len : PREFIX_SIZE);
+
+    return strcmp(kind, "expire") == 0 || kvs_slice_eq_str(prefix, ENTRY_PREFIX) ||
+           kvs_slice_eq_str(prefix, MARKER_PREFIX) || kvs_slice_eq_str(prefix, ALARM_PREFIX);
+}
+
+static void mark_item(struct marks *k, struct kvs_slice key, const json_t *change)
+{
+    k->has_writes |= !is_upkeep(key, s_of(change, "kind"));
     if (is_digest(key)) {
         k->has_unnamed = 1;
     } else if (is_redis_key(key)) {
@@ -96,10 +106,10 @@ static size_t take_page(struct marks *k, const char *table, struct kvs_slice bod
         const json_t *key = json_object_get(change, "key");
 
         if (key != NULL) {
-            mark_item(k, kvs_slice(json_string_value(key), json_string_length(key)));
+            mark_item(k, kvs_slice(json_string_value(key), json_string_length(key)), change);
         } else if (kvs_base64_decode(kvs_slice_str(s_of(change, "key_base64")), bytes, sizeof bytes,
                                      &len) == 0) {
-            mark_item(k, kvs_slice(bytes, len));
+            mark_item(k, kvs_slice(bytes, len), change);
         }
     }
     (void)json_object_set(k->cursors, table, json_object_get(page, "next"));
@@ -172,6 +182,29 @@ static void begin_changes(struct marks *k)
 }
 
 const struct tracker CHANGES_TRACKER = {begin_changes, collect_changes, .knows_databases = 1};
+
+void marks_await_writes(struct marks *k, struct move *m)
+{
+    *k = (struct marks){
+        .move = m, .side = m->source, .names = json_object(), .cursors = json_object()};
+    collect_changes(k, 0);
+    k->needs_sweep = 0;
+}
+
+int marks_show_writes(struct marks *k)
+{
+    struct side *s = k->side;
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+
+    for (size_t i = 0; i < s->database_count; i++) {
+        (void)side_table(s, s->databases[i].number, table);
+        while (is_chosen(k, &s->databases[i]) && !k->has_writes && !k->needs_sweep &&
+               is_fine(s->trouble) && read_changes(k, table) > 0) {
+            (void)json_object_clear(k->names);
+        }
+    }
+    return k->has_writes || k->needs_sweep;
+}
 
 /* ---- both ------------------------------------------------------------------------------------ */
 

@@ -176,7 +176,8 @@ enum run {
 };
 
 struct counts {
-    uint64_t records, evictions;
+    uint64_t records; /* 0 for kvs; see marks_await_writes */
+    uint64_t evictions;
 };
 
 /* All that differs between kvs and a server. */

@@ -320,7 +320,6 @@ static void counts_add(struct side *s, uint32_t db, struct counts *sum)
         const json_t *leader =
             find_in(json_object_get(p, "replica_status"), "node", s_of(p, "leader"));
 
-        sum->records += u_of(leader, "leo");
         sum->evictions += u_of(leader, "evictions");
     }
 }

@@ -110,6 +110,19 @@ def source_changes():
     check(everything(kvs)[0, b"t"] == everything(redis)[0, b"t"], "the string that became a list")
 
 
+def only_programs_change_the_source():
+    """The server also writes to its log when it removes an expired key and its parts."""
+    def await_removal(_):
+        shortly("the parts are gone", lambda: not kvs.api("GET", "/v1/tables/redis-0/items?prefix=%FFm&limit=1")["items"])
+
+    kvs.c.pipeline([("SET", "k", 1), ("SADD", "old", *(b"%500d" % i for i in range(300))), ("PEXPIRE", "old", 1000)])
+    relayed_copy(rb"\nSCAN\r\n", 1, await_removal, "--to", FILE, "--replace")
+    check("meanwhile" not in kvs.said, kvs.said)
+    for write in (("SET", "new", 1), ("DEL", "new"), ("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)")):
+        relayed_copy(rb"\nSCAN\r\n", 1, lambda _: kvs.c(*write), "--to", FILE, "--replace", status=1, says="--lose changes")
+    kvs.c("FUNCTION", "FLUSH")
+
+
 def key_is_replaced():
     """By one with another deadline, and perhaps of another type. A file and a server get the new one."""
     redis, entries = Redis(), lambda key, ids: [("XADD", key, i, key, 1) for i in ids]
@@ -274,7 +287,7 @@ kvs = Kvs()
 shortly("the map has the metadata server", lambda: kvs.ask("GET", "/v1/metadata").json()["members"])
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
              key_is_replaced, key_is_too_large_for_one_step, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late, table_acknowledges_early,
-             scan_is_refused, fields_expire, fields_are_exchanged):
+             scan_is_refused, only_programs_change_the_source, fields_expire, fields_are_exchanged):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()
