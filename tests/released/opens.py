@@ -14,6 +14,7 @@ import encrypted
 import grown
 import later
 import queries
+import transfers
 from released import Server, fail, free_port, has_new_defaults, same, shown
 
 
@@ -75,7 +76,8 @@ def main():
         with open(f"{released}/{release}/shows.json", encoding="utf-8") as file:
             then = json.load(file)
         for name, look in (("data", standalone), ("cluster", cluster), ("backup", backup), ("later", later.look), ("grown", grown.look),
-                           ("encrypted", encrypted.look), ("documents", documents.look), ("queries", queries.look)):
+                           ("encrypted", encrypted.look), ("documents", documents.look), ("queries", queries.look),
+                           ("transfers", transfers.look)):
             packed = f"{released}/{release}/{name}.tar.xz"
             if not os.path.exists(packed):
                 continue

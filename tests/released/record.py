@@ -7,7 +7,7 @@
 The data directories contain deletes and touches after the last snapshot, several restarts, explicit numbers,
 responses under idempotency keys, unusual table definitions, and metadata in a snapshot and a log. If the release
 supports them, there is also a cluster, a backup, an export, and what later.py, joined.py, grown.py, encrypted.py,
-documents.py and queries.py store."""
+documents.py, queries.py and transfers.py store."""
 import importlib
 import json
 import os
@@ -25,6 +25,7 @@ import interrupted
 import joined
 import later
 import queries
+import transfers
 from released import ITEMS, Server, free_port, owner, path_of, shown
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -151,6 +152,9 @@ def data(source, folder, out):
     if os.path.exists(source + "/plugins/command/search"):
         view["queries"] = queries.record(source, source + "/build", folder)
         pack(folder, queries.FILES, out + "/queries.tar.xz")
+    if os.path.exists(source + "/plugins/service/storage/transactions.md"):
+        view["transfers"] = transfers.record(source, source + "/build", folder)
+        pack(folder, transfers.FILES, out + "/transfers.tar.xz")
     with open(out + "/shows.json", "w", encoding="utf-8") as file:
         json.dump(view, file, separators=(",", ":"), sort_keys=True)
 
