@@ -3,7 +3,7 @@
 # kvs for development: one server, or a cluster of three. There are no tokens and no TLS, so the ports are published on
 # this machine only. README.md has the commands.
 x-server: &server
-  image: &image kvs:0.11.0
+  image: &image kvs:0.12.0
   read_only: true
   restart: unless-stopped
   stop_grace_period: 40s # longer than node.shutdown_timeout

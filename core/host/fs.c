@@ -34,7 +34,7 @@
 
 /* The first two releases wrote 1; 0.2.0 and 0.3.0 wrote 2. All refuse higher numbers. */
 #define FORMAT      ((int)KVS_FEATURE_LEVEL)
-#define FORMAT_READ "0.11.0" /* the oldest release that can read this format */
+#define FORMAT_READ "0.12.0" /* the oldest release that can read this format */
 #define IOV_AT_ONCE 512u
 
 struct kvs_file {

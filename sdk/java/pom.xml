@@ -7,7 +7,7 @@
 
   <groupId>kvs</groupId>
   <artifactId>kvs-client</artifactId>
-  <version>0.11.0</version>
+  <version>0.12.0</version>
 
   <name>kvs client</name>
   <description>Client for kvs, a durable, distributed, in-memory key-value store</description>

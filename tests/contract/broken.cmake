@@ -19,7 +19,7 @@ broken_plugin(transport broken "connecting to its endpoint 'http://127.0.0.1:")
 broken_plugin(service deaf "goes on waiting after its client has left")
 broken_plugin(service leaky "48 bytes of 'leaky' are still held")
 broken_plugin(service loud "it also exports 'loud_helper'")
-broken_plugin(service future "built for plugin ABI 1.99, this SDK has 1.10")
+broken_plugin(service future "built for plugin ABI 1.99, this SDK has 1.11")
 broken_plugin(service unbound "undefined symbol: nobody_defines_this")
 target_link_options(service-unbound PRIVATE -Wl,-z,undefs)
 add_test(NAME check_service_deaf_drained COMMAND bash ${PROJECT_SOURCE_DIR}/tests/lib/must_fail.sh

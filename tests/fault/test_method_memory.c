@@ -345,7 +345,7 @@ static void storage_server_start(void)
     MUST("tokens.create", 201, {NULL}, "{'name':'old','role':'admin'}");
     assert_int_equal(kvs_u64_parse(member(MUST("nodes.register", 200, {NULL},
                                                "{'id':'b','rack':'b','incarnation':'b','endpoints':"
-                                               "['http://b:1'],'level':11}"),
+                                               "['http://b:1'],'level':12}"),
                                           "node_epoch"),
                                    &epoch),
                      0);

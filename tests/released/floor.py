@@ -16,7 +16,7 @@ from released import WAIT_S, Server, same, until
 import harness
 
 NEW: Tree = (os.path.abspath(sys.argv[1]), os.path.abspath(sys.argv[2]))
-OLD, FLOOR = harness.release(harness.BELOW_FLOOR), harness.release(harness.LAST_RELEASE)
+OLD, FLOOR = harness.release(harness.BELOW_FLOOR), harness.release(harness.AT_FLOOR)
 ITEMS = "/v1/tables/t/items"
 
 
@@ -45,7 +45,7 @@ def two_of_three_return(_folder: str) -> None:
         until("the old server is told", lambda: "too old" in third.log())
         restart(c, third, NEW)
         c.wait_whole()
-        until("the level rises", lambda: level(first) == below + 2)
+        until("the level rises", lambda: level(first) == below + 3)
 
 
 def combined_server_is_early(_folder: str) -> None:

@@ -16,7 +16,7 @@ def pytest_addoption(parser):
     )
     parser.addoption("--image", default=f"kvs:{version}", help="REPOSITORY:TAG")
     parser.addoption(
-        "--released-image", help="the image of 0.10.0, to test the upgrade from it"
+        "--released-image", help="the image of 0.11.0, to test the upgrade from it"
     )
 
 

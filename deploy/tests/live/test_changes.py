@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from release import CHART, PATIENCE_S, ROOT, SMALL, image_values, is_ready, until
 
-RELEASED = "3764a381"
+RELEASED = "3d8d8a0e"
 SETTINGS = "cat /etc/kvs/conf.d/kvs.yaml"
 FORMS = pytest.mark.parametrize("metadata", [3, 0], ids=["separate", "combined"])
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * What the feature level above the floor adds. A feature may be used once the cluster has reached
+ * What the feature levels above the floor add. A feature may be used once the cluster has reached
  * its level, since no server that would misread it can take part from then on; see
  * KVS_FEATURE_LEVEL. Code compares the level with these names, never with a number. A name is
  * deleted when KVS_FEATURE_FLOOR reaches its level. */
@@ -18,5 +18,7 @@
 #define KVS_LEVEL_HEIRS          11u /* a move that is ready keeps the lead among its targets */
 #define KVS_LEVEL_ROUNDS         11u /* a command without a key may have several rounds */
 #define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
+
+#define KVS_LEVEL_POSITIONS 12u /* a consistent read can say since when its items are unchanged */
 
 #endif

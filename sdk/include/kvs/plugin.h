@@ -44,16 +44,16 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 10
+#define KVS_ABI_MINOR 11
 /* The oldest minor version that the host accepts, which is that of KVS_FLOOR_RELEASE. */
 #define KVS_ABI_MINOR_FLOOR 9
 
 /* The feature level of this release. It rises with each release that stores or replicates something
  * that an earlier one would misread; kvs/levels.h lists what each level adds. A cluster has
  * the level that all its servers support. That never falls, and servers below it are refused. */
-#define KVS_FEATURE_LEVEL 11u
+#define KVS_FEATURE_LEVEL 12u
 
-/* The floor is the feature level of the previous release. This release works only with servers
+/* The floor is the feature level of a recent release. This release works only with servers
  * that have reached it, so code tests for a level only if that is above the floor, or in order to
  * read stored data. */
 #define KVS_FEATURE_FLOOR 10u

@@ -160,7 +160,7 @@ rolling_upgrade() {
         wait_isr t 3
         load_wait 100
     done
-    wait_for 30 "all to know what this version knows" says '.feature_level == 11' metadata /v1/cluster
+    wait_for 30 "all to know what this version knows" says '.feature_level == 12' metadata /v1/cluster
     end
 }
 

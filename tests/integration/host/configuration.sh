@@ -189,7 +189,7 @@ YAML
     run 2 -c "$work/c.yaml" --set plugins.service.od.fixed=1 --check "$work/c.yaml"
     says "no file 'service-od.so'"
     run 0 --help-plugin service-odd -c "$work/c.yaml"
-    says 'service-odd 1.2.3 (plugin ABI 1.10)' 'fixed: number, 0 to 100, default 7' \
+    says 'service-odd 1.2.3 (plugin ABI 1.11)' 'fixed: number, 0 to 100, default 7' \
         'lag: duration, default 0ms, SIGHUP applies a change'
 }
 

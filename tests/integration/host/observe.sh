@@ -150,7 +150,7 @@ plugins() {
     ! grep -q hunter2 "$work/body" || fail "a secret is shown"
     jq -e --arg file "$config" --arg dir "$build_dir/tests/odd" '
         (.plugins[] | select(.name == "odd")) as $p | $p.kind == "service" and $p.version == "1.2.3"
-        and $p.abi == "1.10" and $p.state == "started" and $p.path == $dir + "/service-odd.so"
+        and $p.abi == "1.11" and $p.state == "started" and $p.path == $dir + "/service-odd.so"
         and ($p.options | map({(.name): [.value, .origin]}) | add) == {
             token: ["***", $file + ":5:26"], lag: ["3s", $file + ":5:41 (environment ODD_LAG)"],
             lag_max: ["1h", "default"], fixed: [9, "--set"], stubborn: [false, "default"]}' \

@@ -26,7 +26,7 @@ SAMPLES: Json = {
     "endpoints": ["http://kvs-1:9200", "grpc://kvs-1:9300"], "archives.to": "/var/backups/kvs",
     "plugins.path": "/usr/lib/kvs/plugins/compression-lz4.so", "usage.key": KEY_ID, "archive_keys": [KEY_ID],
     # Releases
-    "abi": "1.10", "build": "b34d9eb1e01412c853ec409859df4714525cfeb5", "feature_level": 11, "first_level": 11,
+    "abi": "1.11", "build": "b34d9eb1e01412c853ec409859df4714525cfeb5", "feature_level": 12, "first_level": 12,
     # Positions in the log of the metadata
     "map_version": 5, "node_epoch": 5, "events.id": 96, "term": 1,
     **dict.fromkeys(["last_index", "commit_index", "applied_index", "match_index"], 18),
@@ -64,7 +64,7 @@ METHOD_SAMPLES: dict[tuple[str, ...], Json] = {
 }
 # The same for any text, also in headers.
 PATTERNS = {
-    r"^\d+\.\d+\.\d+\S*$": "0.11.0",  # a release
+    r"^\d+\.\d+\.\d+\S*$": "0.12.0",  # a release
     r'^("?)\d+-\d+("?)$': r"\g<1>1-1\2",  # the version of an item
     r"^https://127\.0\.0\.1:\d+/": "https://login.example.org/",
     r"^/v1/jobs/\d+$": "/v1/jobs/17",

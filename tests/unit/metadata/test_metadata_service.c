@@ -494,7 +494,7 @@ static void test_service__follower__tells_where_it_is_reached(void **state)
     run(w, 3000);
     assert_in_range(told.count, 10, 16);
     assert_string_equal(
-        told.body, "{\"id\":\"m2\",\"endpoints\":[\"http://m2:1\"],\"level\":11,\"rack\":\"\"}");
+        told.body, "{\"id\":\"m2\",\"endpoints\":[\"http://m2:1\"],\"level\":12,\"rack\":\"\"}");
     assert_int_equal(members_in_map(w), 1);
     assert_int_equal(ask(w, 0, "quorum.endpoints", told.body, NULL), 200);
     assert_int_equal(members_in_map(w), 2);

@@ -5,12 +5,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 from asking import healthy, reason
-from harness import LAST_RELEASE, RAFT, Cluster, Server, SmallCluster, release, until
+from harness import AT_FLOOR, RAFT, Cluster, Server, SmallCluster, release, until
 
 NewCluster = Callable[..., Cluster]
 
 
-def await_level(s: Server, level: int = 11) -> None:
+def await_level(s: Server, level: int = 12) -> None:
     until("the level", lambda: s.must("GET", "/v1/cluster")["feature_level"] >= level)
 
 
@@ -58,7 +58,7 @@ def test_factor_follows_unless_it_was_chosen(
 
 
 def test_older_table_needs_its_factor_confirmed(source: Path, build: Path) -> None:
-    with SmallCluster(3, version=release(LAST_RELEASE)) as c:
+    with SmallCluster(3, version=release(AT_FLOOR)) as c:
         c.create("one", replication_factor=1)  # the headline is "one problem"
         c.source = str(source)
         for s in c.servers:
@@ -78,7 +78,7 @@ def test_older_table_needs_its_factor_confirmed(source: Path, build: Path) -> No
 
 
 def test_backup_before_the_upgrade_does_not_wait(build: Path, tmp_path: Path) -> None:
-    with SmallCluster(1, version=release(LAST_RELEASE)) as c:
+    with SmallCluster(1, version=release(AT_FLOOR)) as c:
         (s,) = c.servers
         c.create("older")
         await_level(s, 10)
