@@ -17,7 +17,8 @@
  * response.c handles responses in pieces.
  *
  * While a request waits in place, libmicrohttpd asks for its response in each run of the daemon.
- * That is cheap for a few requests; further ones are suspended (IN_PLACE_MAX). */
+ * That is cheap for a few requests; further ones are suspended (IN_PLACE_MAX), and so are those
+ * that take long (IN_PLACE_MS). */
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/socket.h>
@@ -548,6 +549,11 @@ static enum MHD_Result exchange_body(struct exchange *x, const char *data, size_
     return x->state == EXCHANGE_REFUSED ? response_send(x) : exchange_dispatch(x);
 }
 
+static int has_waited_long(const struct exchange *x)
+{
+    return x->server->now_ns - x->connection->since_ns > IN_PLACE_MS * UINT64_C(1000000);
+}
+
 enum MHD_Result exchange_handle(void *arg, struct MHD_Connection *mhd, const char *url,
                                 const char *method, const char *version, const char *upload_data,
                                 size_t *upload_data_size, void **con_cls)
@@ -564,6 +570,11 @@ enum MHD_Result exchange_handle(void *arg, struct MHD_Connection *mhd, const cha
     case EXCHANGE_HEAD:
         return exchange_head(x, method, url, version);
     case EXCHANGE_SERVING:
+        if (x->place == PLACE_IN_PLACE && has_waited_long(x)) {
+            exchange_put(x, PLACE_RUNNING);
+            exchange_wait(x);
+            s->progress = 1;
+        }
         return s->stopped ? MHD_NO : MHD_YES;
     case EXCHANGE_LATE:
         return exchange_give_up(x, con_cls);
@@ -587,9 +598,10 @@ void exchange_completed(void *arg, struct MHD_Connection *mhd, void **con_cls,
 {
     struct exchange *x = *con_cls;
 
-    (void)arg;
     (void)mhd;
     (void)how;
+    /* If the next request is here already, this run has used up its event without reading it. */
+    ((struct server *)arg)->progress = 1;
     if (x == NULL) {
         return;
     }

@@ -23,12 +23,25 @@
 
 static void on_kick(struct kvs_task *task);
 
+static void on_in_place_time(void *arg)
+{
+    struct server *s = arg;
+
+    s->in_place_timer = NULL; /* a timer that has fired is freed by the host */
+    server_run(s);
+}
+
 void server_run(struct server *s)
 {
+    const struct kvs_host *host = s->rest->host;
+
     if (!library_run(s) && !s->kicked) {
         s->kicked = 1;
         s->kick.run = on_kick;
-        kvs_post(s->rest->host, s->loop, &s->kick);
+        kvs_post(host, s->loop, &s->kick);
+    }
+    if (s->in_place > 0 && s->in_place_timer == NULL && !s->stopped) {
+        s->in_place_timer = host->timer_start(host->ctx, IN_PLACE_MS + 1, 0, on_in_place_time, s);
     }
 }
 
@@ -337,6 +350,7 @@ void server_stop(void *arg)
     lobby_sweep(s, UINT64_MAX);
     park_stop(s);
     kvs_timer_end(host, &s->timer);
+    kvs_timer_end(host, &s->in_place_timer);
     if (s->watch != NULL) {
         host->watch_stop(host->ctx, s->watch);
         s->watch = NULL;
