@@ -161,13 +161,12 @@ struct feed {
     uint32_t is_placing;    /* C5: this visit only finds the position of `copying` */
     uint32_t has_copied;    /* the copy has been completed since the last page */
     uint32_t is_stopping;   /* the server stops, so the request cannot wait */
-    struct kvs_wait wait;   /* in FEED_REST, and while a stream waits for memory */
+    struct kvs_wait wait;   /* in FEED_REST */
     /* Only for streams. */
     uint32_t form;      /* enum feed_form */
     uint32_t has_begun; /* the first page was sent, together with the status */
     uint64_t ends_ns;
     struct kvs_buf piece; /* the page being sent */
-    uint64_t piece_size;  /* number of bytes that this page adds to storage.pieces */
 };
 
 /* Whether this partition will be copied later. Until then, its changes are not needed. */

@@ -23,9 +23,6 @@
 #define LIFE_MS      600000u /* minimum duration of a stream */
 /* Random extra time, so that streams do not all end at the same moment. */
 #define LIFE_MORE_MS 300000u
-#define NO_ROOM_MS   50u
-/* Maximum size of the pages being sent to all clients together. */
-#define PIECES_SIZE_MAX (64u << 20)
 
 /* ---- the end --------------------------------------------------------------------------------- */
 
@@ -265,45 +262,7 @@ static void piece_free(void *arg)
 {
     struct feed *f = arg;
 
-    (void)atomic_fetch_sub_explicit(&f->svc->pieces, f->piece_size, memory_order_relaxed);
-    f->piece_size = 0;
     kvs_buf_fini(&f->piece);
-}
-
-static void look_for_next(struct feed *f)
-{
-    const struct kvs_host *host = f->svc->host;
-
-    f->until_ns = kvs_mono_ns(host) + HEARTBEAT_MS * UINT64_C(1000000);
-    feed_look(f);
-}
-
-static void on_room(struct kvs_wait *w, uint32_t why);
-
-/* Waits if the pages being sent to all clients need too much memory. */
-static void wait_for_room(struct feed *f)
-{
-    if (atomic_load_explicit(&f->svc->pieces, memory_order_relaxed) > PIECES_SIZE_MAX) {
-        f->wait.resume = on_room;
-        kvs_suspend(f->svc->host, f->req, &f->wait, NO_ROOM_MS);
-    } else {
-        look_for_next(f);
-    }
-}
-
-static void on_room(struct kvs_wait *w, uint32_t why)
-{
-    struct feed *f = KVS_CONTAINER_OF(w, struct feed, wait);
-
-    if (why == KVS_WAKE_CANCELED) {
-        kvs_no_client(f->req);
-        feed_finish(f);
-    } else if (why == KVS_WAKE_STOPPING) {
-        problem_stopping(f->req);
-        feed_finish(f);
-    } else {
-        wait_for_room(f);
-    }
 }
 
 /* Called when the previous page was sent, or the client has disconnected. */
@@ -318,7 +277,8 @@ static void go_on(struct kvs_request *req)
     }
     piece_free(f);
     f->is_first = 0;
-    wait_for_room(f);
+    f->until_ns = kvs_mono_ns(f->svc->host) + HEARTBEAT_MS * UINT64_C(1000000);
+    feed_look(f);
 }
 
 static void give_piece(struct feed *f)
@@ -329,8 +289,6 @@ static void give_piece(struct feed *f)
     kvs_buf_init(&f->piece, s->host, &feed_memory);
     put_answer(f, &f->piece);
     kvs_buf_count(&f->piece);
-    f->piece_size = f->piece.cap;
-    (void)atomic_fetch_add_explicit(&f->svc->pieces, f->piece_size, memory_order_relaxed);
     if (f->piece.failed) {
         piece_free(f);
         feed_refuse(f, FEED_NO_MEMORY);
