@@ -174,7 +174,7 @@ static void stats_try(struct kvs_arena *arena, struct kvs_slice value, struct kv
     struct forms_result all;
     struct kvs_buf b;
 
-    if (stats == NULL ||
+    if (stats == NULL || !stats_begin(stats, arena) ||
         apply(arena, (struct forms){.select = kvs_slice_str("$")}, value, &all) != FORMS_DONE) {
         return;
     }

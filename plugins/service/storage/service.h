@@ -64,6 +64,7 @@ enum storage_metric {
     METRIC_NOT_INDEXED,
     METRIC_COMMITS,
     METRIC_COLLISIONS,
+    METRIC_MEMORY_TURNS,
     METRIC_INTENTS,
     METRIC_LAG,
     METRIC_FULL,
@@ -162,6 +163,9 @@ struct loop {
     struct channel *channels; /* only on loop 0 (channel.h) */
     LIST_HEAD(message_list, message) messages; /* steps of transactions that are under way */
     LIST_HEAD(, delivery) deliveries;          /* of decisions (api/transactions/) */
+    /* T18: transactions that wait for precedence, and since when the first does; 0 if none. */
+    TAILQ_HEAD(, coordinator) crowded;
+    _Atomic uint64_t crowded_since_ns;
     struct part *leaving; /* parts being closed, or whose stream is being deleted */
 };
 
@@ -245,7 +249,7 @@ struct storage {
     int journal_was_full;          /* at the last upkeep of loop 0 */
     _Atomic int64_t gets_room;     /* what is left of GETS_SIZE_MAX */
     _Atomic uint32_t waiting[3];   /* requests that wait for a change, by kind; see api/wait.c */
-    _Atomic uint64_t pieces;       /* bytes of changes being sent in streaming responses */
+    _Atomic uint32_t precedence_is_held; /* T18 */
     struct sums sums[STORAGE_LOOP_MAX];
     struct kvs_metric_ref *metrics[STORAGE_METRIC_COUNT];
     uint8_t secret[CLUSTER_SECRET_LEN]; /* set before the first map is published */

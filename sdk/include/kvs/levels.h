@@ -19,6 +19,7 @@
 #define KVS_LEVEL_ROUNDS         11u /* a command without a key may have several rounds */
 #define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
 
-#define KVS_LEVEL_POSITIONS 12u /* a consistent read can say since when its items are unchanged */
+#define KVS_LEVEL_POSITIONS  12u /* a consistent read can say since when its items are unchanged */
+#define KVS_LEVEL_PRECEDENCE 12u /* transactions take turns when memory is short */
 
 #endif

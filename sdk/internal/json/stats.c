@@ -29,8 +29,9 @@ struct paths {
 struct stats {
     struct arena_job a;
     struct paths of, group_by;
-    struct map groups; /* by the normal forms of their values; each value is a struct group */
-    struct list name;  /* room for such a name */
+    struct map groups;   /* by the normal forms of their values; each value is a struct group */
+    struct list name;    /* room for such a name */
+    uint64_t size_bytes; /* of what it has allocated since stats_begin */
 };
 
 static void paths_take(struct job *j, struct kvs_slice text, const char *what, struct paths *ret)
@@ -59,8 +60,25 @@ struct stats *stats_parse(struct kvs_arena *arena, struct kvs_slice of, struct k
     arena_job_init(&s->a, arena, UINT64_MAX); /* the size of a page bounds its work */
     paths_take(&s->a.job, of, "stats", &s->of);
     paths_take(&s->a.job, group_by, "group_by", &s->group_by);
-    map_make(&s->a.job, &s->groups, s->group_by.count > 0 ? STATS_GROUPS_MAX : 1);
     return is_running(s, ret_detail) ? s : NULL;
+}
+
+static void *counted_alloc(void *job, size_t size)
+{
+    KVS_CONTAINER_OF(job, struct stats, a)->size_bytes += size;
+    return arena_job_alloc(job, size);
+}
+
+int stats_begin(struct stats *s, struct kvs_arena *arena)
+{
+    s->a.arena = arena;
+    s->a.job.alloc = counted_alloc;
+    return map_make(&s->a.job, &s->groups, s->group_by.count > 0 ? STATS_GROUPS_MAX : 1);
+}
+
+uint64_t stats_size_bytes(const struct stats *s)
+{
+    return s->size_bytes;
 }
 
 /* ---- adding ---------------------------------------------------------------------------------- */

@@ -10,10 +10,14 @@
 
 struct stats;
 
-/* Both texts are lists of paths, and one of them may be missing. All memory is from the arena.
- * These return NULL or 0 if that has failed, or else with the reason in *ret_detail. */
+/* Both texts are lists of paths, and one of them may be missing. These functions return NULL or 0
+ * if their arena has failed, or else with the reason in *ret_detail. */
 struct stats *stats_parse(struct kvs_arena *arena, struct kvs_slice of, struct kvs_slice group_by,
                           const char **ret_detail);
+/* Must precede stats_add. The groups get their memory from this arena. */
+int stats_begin(struct stats *s, struct kvs_arena *arena);
+/* How much they have taken. */
+uint64_t stats_size_bytes(const struct stats *s);
 /* Takes a compact value, of which it needs only the members that it has the paths of. It is empty
  * for one that is not JSON. It must not be full. */
 int stats_add(struct stats *s, struct kvs_slice value, const char **ret_detail);

@@ -307,11 +307,12 @@ static int room_take(_Atomic int64_t *room, int64_t n)
 static uint32_t lack_of(const struct partition *p, const struct write_batch *wb,
                         const struct write_op *op)
 {
-    uint64_t own = atomic_load_explicit(wb->reserved_bytes, memory_order_relaxed);
+    uint64_t own;
 
     if (op->kind != WRITE_GET || op->unread != NULL || wb->atomic) {
         return WRITE_BUSY;
     }
+    own = atomic_load_explicit(wb->reserved_bytes, memory_order_relaxed);
     return own > p->host->budget->taken(KVS_FOR_OUTPUT) / 2 ? WRITE_NO_ROOM : WRITE_BUSY;
 }
 

@@ -13,6 +13,7 @@
 #define ALLOCATOR_PART 16u
 #define SMALL_SERVER   (128u << 20)
 #define PROGRAM_SIZE   (24u << 20)
+#define INTENT_COPIES  4u /* the intent, the items that replace it, and the batch of each */
 #define URGENT_MAX     50 /* percent by which caches shrink at a time above the limit */
 
 #define STILL_NS_MAX   UINT64_C(2000000000) /* of a wait, without progress */
@@ -60,12 +61,13 @@ static struct balance balance_of(const struct account *a)
     struct balance b = {.marks = marks_of(account_limit(a), sum_read(&a->container))};
     uint64_t procedures = sum_read(&a->procedures), claimed = sum_read(&a->claimed);
     uint64_t leaving = sum_read(&a->leaving), cached = sum_read(&a->cached);
-    uint64_t forgotten = left_of(sum_read(&a->remembered), b.marks.remembered);
+    uint64_t forgotten = left_of(sum_read(&a->remembered), b.marks.remembered), passing;
 
     b.used = sum_read(&a->all) + procedures;
     b.staying = left_of(b.used, leaving + forgotten);
     b.evictable = left_of(cached, b.marks.cache_floor);
     b.yielding = left_of(cached + sum_read(&a->incoming), b.marks.cache_floor);
+    passing = b.yielding + leaving + sum_read(&a->intents);
     b.least = left_of(b.used, leaving + b.evictable + sum_read(&a->derived));
     b.working = b.used + claimed + sum_read(&a->flight) + sum_read(&a->requests);
     b.writing = claimed + sum_read(&a->flight) + leaving;
@@ -73,8 +75,7 @@ static struct balance balance_of(const struct account *a)
     b.occupied = b.working + (cached == 0 ? b.used / ALLOCATOR_PART : 0);
     b.lasting = left_of(b.marks.ceiling, b.occupied + (cached == 0 ? program_of(b.used) : 0));
     b.room = larger(b.lasting, left_of(b.marks.reserve, claimed + procedures));
-    b.is_full =
-        b.used > b.marks.refuse + forgotten + smaller(b.yielding + leaving, b.marks.overdraft);
+    b.is_full = b.used > b.marks.refuse + forgotten + smaller(passing, b.marks.overdraft);
     return b;
 }
 
@@ -173,6 +174,7 @@ void account_post(struct account *a, struct holding *posted, struct holding now)
     sum_change(&a->cached, posted->cached, now.cached);
     sum_change(&a->incoming, posted->incoming, now.incoming);
     sum_change(&a->expired, posted->expired, now.expired);
+    sum_change(&a->intents, posted->intents, now.intents);
     *posted = now;
     progress_note(a);
     if (grown > 0 && has_caches(a) && a->on_crowded != NULL) {
@@ -263,6 +265,21 @@ int account_reserve(struct account *a, uint64_t bytes, uint64_t left_to_others)
 void account_release(struct account *a, uint64_t bytes)
 {
     (void)atomic_fetch_sub(&a->reserved, bytes);
+}
+
+int account_intend(struct account *a, uint64_t bytes)
+{
+    uint64_t intending = atomic_fetch_add(&a->intending, bytes) + bytes;
+    uint64_t intents = sum_read(&a->intents);
+    struct balance b = balance_of(a);
+    uint64_t room = larger(left_of(b.marks.refuse, left_of(b.least, intents)), b.marks.reserve);
+
+    return intents + intending <= room / INTENT_COPIES;
+}
+
+void account_intended(struct account *a, uint64_t bytes)
+{
+    (void)atomic_fetch_sub(&a->intending, bytes);
 }
 
 void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns)

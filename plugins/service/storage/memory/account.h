@@ -32,6 +32,7 @@ struct holding {
     uint64_t remembered;
     uint64_t replies;  /* to numbered calls; they are not forgotten at will */
     uint64_t leaving;  /* it is freed once the log is committed */
+    uint64_t intents;  /* it is freed once their transactions have ended */
     uint64_t cached;   /* evictions can free it */
     uint64_t incoming; /* the same, but only when its replica has caught up */
     uint64_t expired;  /* the cleaning is about to free at most so much */
@@ -41,7 +42,8 @@ struct holding {
 struct account {
     _Atomic uint64_t limit, container;                           /* see marks_of */
     _Atomic uint64_t all, remembered, leaving, cached, incoming; /* the sums of struct holding */
-    _Atomic uint64_t replies, expired;                           /* the same */
+    _Atomic uint64_t replies, expired, intents;                  /* the same */
+    _Atomic uint64_t intending;                                  /* see account_intend */
     _Atomic uint64_t procedures; /* the last result of count_procedures */
     _Atomic uint64_t derived;    /* the part of that which an upkeep frees on a full server */
     _Atomic uint64_t grown;      /* towards the next marks.step */
@@ -110,6 +112,12 @@ int account_has_room(struct account *a, uint64_t bytes, uint64_t left_to_others)
 /* Returns 1 if it has set the bytes aside. account_release has to follow. */
 int account_reserve(struct account *a, uint64_t bytes, uint64_t left_to_others);
 void account_release(struct account *a, uint64_t bytes);
+
+/* T18: whether intents of this size leave room to apply all intents. They count until
+ * account_intended is called, which has to follow in any case. */
+int account_intend(struct account *a, uint64_t bytes);
+/* The intents have been posted, or were not written. */
+void account_intended(struct account *a, uint64_t bytes);
 
 /* Called while something waits for caches to make room, as it has since that time. If they free
  * nothing for long, as when replicas are down, the account *stalls*, and nothing may wait. That

@@ -54,6 +54,10 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
         "kvs_transactions_collisions_total", COUNTER, "",
         "Attempts of transactions that were repeated because another one used an item.",
         "If this is close to the commits, transactions queue for a few items: spread them."),
+    [METRIC_MEMORY_TURNS] =
+        KVS_METRIC("kvs_transactions_memory_waits_total", COUNTER, "",
+                   "Transactions that have waited for their turn, because others used the memory.",
+                   "These run one at a time: make them smaller, or raise memory_limit."),
     [METRIC_INTENTS] = KVS_METRIC(
         "kvs_transactions_intents", GAUGE, "",
         "Parts of unfinished transactions that hold items in the partitions that this server "

@@ -204,6 +204,10 @@ static int is_held(struct batch_loop *l, struct group *g, struct kvs_task *task)
     if (p == NULL) {
         return 0;
     }
+    if (g->wb.reads && partition_has_holds(p)) {
+        l->horizon = l->horizon != 0 ? l->horizon : horizon_now(l->b->svc->host);
+        l->wait.horizon = l->horizon;
+    }
     turn = (g->wb.reads ? partition_await_read : partition_await_write)(
         p, &l->wait, g->wb.ops + g->given,
         left < BATCH_SLICE_WORK || g->wb.atomic ? left : BATCH_SLICE_WORK, task);

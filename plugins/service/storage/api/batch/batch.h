@@ -94,6 +94,7 @@ struct batch_loop {
      * have written, and that are not acknowledged yet, exceed BATCH_PATCHED_MAX. */
     int64_t patched_bytes;
     uint32_t is_paused;
+    uint64_t horizon;      /* for the groups that only read */
     struct hold_wait wait; /* after one slice has waited in vain, the next ones do not wait */
     struct kvs_reservation results; /* the values that its groups have read */
 };

@@ -22,6 +22,15 @@ static void shares_free(struct list *l)
         kvs_buf_fini(&l->shares[i].asked);
         kvs_reserve_anyway(l->svc->host, &l->shares[i].memory, 0);
     }
+    kvs_arena_fini(&l->groups);
+    kvs_reserve_anyway(l->svc->host, &l->groups_memory, 0);
+}
+
+/* Returns 0 if there is no room to keep the groups while the shares read on. */
+static int groups_weigh(struct list *l)
+{
+    return l->q.stats == NULL || share_reserve(l->svc->host, &l->groups_memory, &l->reserved_bytes,
+                                               stats_size_bytes(l->q.stats), 1);
 }
 
 /* Removes the rows that the merge has passed. */
@@ -137,7 +146,8 @@ static void answer_list(struct gather *g)
     } else {
         page_merge(l, &page);
     }
-    if (page.short_count > 0) {
+    page.rows.failed |= page.short_count > 0 && !groups_weigh(l);
+    if (page.short_count > 0 && !page.rows.failed) {
         kvs_buf_fini(&page.rows);
         shares_refill(l, page.short_count);
         return;
@@ -257,6 +267,7 @@ struct list *list_new(struct storage *s, struct kvs_request *req, const struct t
     *l = (struct list){.svc = s, .req = req, .q = *q, .partition_count = t->partition_count};
     l->q.first_id = t->first_id;
     l->q.naming = t->naming;
+    l->horizon = horizon_now(s->host);
     l->owners = kvs_arena_alloc(&req->arena, t->partition_count * sizeof *l->owners);
     if (l->owners == NULL) {
         kvs_complete(s->host, req);
@@ -272,6 +283,13 @@ void list_begin(struct list *l, const struct table *t)
 {
     if (shares_make(l, t) != 0) {
         kvs_complete(l->svc->host, l->req);
+        return;
+    }
+    kvs_arena_init(&l->groups, l->svc->host, NULL, 0);
+    l->groups_memory.use = KVS_FOR_OUTPUT;
+    if (l->q.stats != NULL && !stats_begin(l->q.stats, &l->groups)) {
+        kvs_no_memory(l->req);
+        list_end(l);
         return;
     }
     gather_begin(&l->gather, l->svc, l->share_count, answer_list);

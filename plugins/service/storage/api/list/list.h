@@ -139,8 +139,11 @@ struct list {
     struct query q;
     int *owners; /* [partition_count]: who reads each; OWNER_NONE if it is not part of the list */
     uint32_t partition_count;
+    uint64_t horizon; /* T8: the same for all partitions */
     struct gather gather;
     uint32_t share_count;
+    struct kvs_arena groups; /* of q.stats */
+    struct kvs_reservation groups_memory;
     struct amount counted;           /* the rows that a count has forgotten */
     _Atomic uint64_t reserved_bytes; /* by all shares */
     _Atomic uint32_t lacks_memory;   /* one of them has found no room */

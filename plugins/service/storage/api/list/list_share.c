@@ -329,11 +329,13 @@ int share_has_turn(struct share *sh)
     for (; t != NULL && sh->awaited_count < t->partition_count; sh->awaited_count++) {
         const struct part *part =
             is_asked(sh, t, sh->awaited_count) ? t->parts[sh->awaited_count] : NULL;
-        enum hold_turn turn =
-            part == NULL || part->waits || sh->list->q.is_from_any
-                ? TURN_NOW
-                : partition_await_read(part->partition, &sh->wait, NULL, 0, &sh->task);
+        enum hold_turn turn;
 
+        if (part == NULL || part->waits || sh->list->q.is_from_any) {
+            continue;
+        }
+        sh->wait.horizon = sh->list->horizon;
+        turn = partition_await_read(part->partition, &sh->wait, NULL, 0, &sh->task);
         if (turn == TURN_MISSED) {
             (void)snprintf(sh->held, sizeof sh->held, "%s", held_detail(s, &sh->wait, room));
         }

@@ -5,20 +5,44 @@
  *   a read   [reserve] -> read -> verify, if there are several partitions
  *   others   [reserve] -> home_begin -> prepare, likewise -> home_decide
  *
- * The first attempt reserves only if the client asks for that. After a collision, all do (T10). */
+ * The first attempt reserves only if the client asks for that. After a collision, all do (T10).
+ * After one that has found no memory, the next waits for precedence (T18). */
 #include "api/transactions/transactions.h"
+#include "kvs/levels.h"
 
 /* With reservations, an attempt collides only if one has ended meanwhile. */
-#define ATTEMPTS_MAX 8u
+#define COLLISIONS_MAX 8u
+/* With precedence, memory is short only if other requests are slow to free theirs. */
+#define SHORTAGES_MAX 8u
+#define NARROW_MAX    8u /* partitions */
 
 static void attempt_begin(struct coordinator *c);
+
+static int has_level(const struct coordinator *c, uint32_t level)
+{
+    const struct map *m = loop_here(c->route.svc)->map;
+
+    return m != NULL && m->feature_level >= level;
+}
+
+static uint32_t flags_of(const struct coordinator *c)
+{
+    uint32_t flags = c->positions == POSITIONS_ITEMS ? STEP_TELLS_SINCE : 0;
+
+    if (has_level(c, KVS_LEVEL_PRECEDENCE)) {
+        flags |= c->precedence.is_held ? STEP_HAS_PRECEDENCE : 0;
+        flags |= c->attempt.party_count <= NARROW_MAX ? STEP_IS_NARROW : 0;
+    }
+    return flags;
+}
 
 static void step_begin(struct party *party, enum step_kind kind, uint64_t attempt)
 {
     const struct coordinator *c = party->c;
 
-    message_begin(c->route.svc, &party->message,
-                  &(struct step_head){kind, party->to, attempt, c->reservation, c->keep_ms});
+    message_begin(
+        c->route.svc, &party->message,
+        &(struct step_head){kind, party->to, attempt, c->reservation, c->keep_ms, flags_of(c)});
     party->may_hold = 1;
 }
 
@@ -63,7 +87,7 @@ void attempt_abort(struct coordinator *c)
             party->to.naming = 0;
             party->may_hold = 0;
             message_tell(c->route.svc,
-                         &(struct step_head){STEP_ABORT, party->to, a->id, c->reservation, 0});
+                         &(struct step_head){STEP_ABORT, party->to, a->id, c->reservation, 0, 0});
         }
     }
 }
@@ -72,6 +96,8 @@ void coordinator_end(struct coordinator *c)
 {
     admit_end(c->route.svc, &c->ticket);
     plan_end(c);
+    precedence_end(c);
+    kvs_buf_fini(&c->logs.text);
     kvs_buf_fini(&c->outcome);
     kvs_buf_fini(&c->decision);
 }
@@ -109,6 +135,8 @@ static void answer_trouble(struct coordinator *c)
     }
     if (a->trouble == TROUBLE_ERROR) {
         kvs_problem(req, &a->problem, "%s", a->detail);
+    } else if (a->trouble == TROUBLE_NO_ROOM) {
+        problem_no_room(req);
     } else {
         kvs_postpone(req, 503, "held", 100,
                      "other transactions keep using the items of this one: try again");
@@ -117,21 +145,35 @@ static void answer_trouble(struct coordinator *c)
     kvs_complete(s->host, req);
 }
 
+static void on_precedence(struct coordinator *c, uint32_t has_it)
+{
+    if (has_it) {
+        attempt_begin(c);
+    } else {
+        answer_trouble(c);
+    }
+}
+
 void attempt_fail(struct coordinator *c)
 {
     struct storage *s = c->route.svc;
     const struct attempt *a = &c->attempt;
-    int goes_on = a->trouble == TROUBLE_COLLISION && c->attempt_count < ATTEMPTS_MAX &&
-                  !kvs_canceled(c->route.req);
+    int is_wanted = !kvs_canceled(c->route.req);
 
     /* T10: if it kept some items, it would reserve the others out of order, and could deadlock. */
     attempt_abort(c);
     if (a->trouble == TROUBLE_COLLISION) {
         s->host->metric_add(s->host->ctx, s->metrics[METRIC_COLLISIONS], 1);
     }
-    if (goes_on) {
+    if (a->trouble == TROUBLE_COLLISION && is_wanted && ++c->collision_count < COLLISIONS_MAX) {
         plan_end(c);
         attempt_begin(c);
+    } else if (a->trouble == TROUBLE_NO_ROOM && is_wanted && ++c->shortage_count < SHORTAGES_MAX) {
+        admit_end(s, &c->ticket);
+        plan_end(c);
+        kvs_buf_fini(&c->outcome);
+        kvs_buf_fini(&c->decision);
+        precedence_await(c, on_precedence);
     } else if (a->trouble == TROUBLE_FAILURE) {
         kvs_buf_clear(&c->outcome);
         kvs_buf_u8(&c->outcome, RESPONSE_FAILURE);
@@ -150,6 +192,7 @@ static void read_end(struct coordinator *c)
         attempt_fail(c);
         return;
     }
+    logs_attach(c);
     results_join(c, &c->outcome);
     coordinator_respond(c);
 }
@@ -248,7 +291,10 @@ static void on_reserved(struct message *m, int rc)
     struct party *party = (struct party *)m;
     struct coordinator *c = party->c;
 
-    if (!party_answered(party, STEP_RESERVE, rc)) {
+    if (party_answered(party, STEP_RESERVE, rc) && c->keep_ms != 0 && kvs_canceled(c->route.req)) {
+        trouble_note(c, TROUBLE_COLLISION); /* nobody would use the reservation, or end it */
+    }
+    if (c->attempt.trouble != TROUBLE_NONE) {
         if (c->only_reads) {
             attempt_fail(c);
         } else {
@@ -276,7 +322,7 @@ static void reserve_send(struct party *party)
 
 static void attempt_begin(struct coordinator *c)
 {
-    int reserves = c->attempt_count++ > 0 || c->keep_ms != 0;
+    int reserves = c->collision_count > 0 || c->keep_ms != 0;
 
     plan_make(c);
     if (c->only_reads && transaction_bar(c) != NULL) { /* a home first looks for a retry */
@@ -300,5 +346,13 @@ void coordinator_run(struct coordinator *c)
 
     kvs_buf_init(&c->outcome, host, &transaction_memory);
     kvs_buf_init(&c->decision, host, &transaction_memory);
-    attempt_begin(c);
+    kvs_buf_init(&c->logs.text, host, &transaction_memory);
+    if (!c->only_reads || !has_level(c, KVS_LEVEL_POSITIONS)) {
+        c->positions = POSITIONS_NONE;
+    }
+    if (c->positions == POSITIONS_LOGS) {
+        logs_ask(c, attempt_begin); /* first, so that the moment of the read is after them */
+    } else {
+        attempt_begin(c);
+    }
 }

@@ -120,7 +120,7 @@ static uint32_t shipment_send(struct delivery *d, const struct table *t, uint32_
         return begin + 1;
     }
     message_begin(d->svc, &sh->message,
-                  &(struct step_head){STEP_APPLY, address_of(t, partition), d->attempt, 0, 0});
+                  &(struct step_head){STEP_APPLY, address_of(t, partition), d->attempt, 0, 0, 0});
     b = &sh->message.body;
     kvs_buf_u64(b, d->decision.time_ms);
     kvs_buf_u64(b, d->decision.tables);

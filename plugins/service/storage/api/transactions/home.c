@@ -329,7 +329,7 @@ static void results_keep(struct coordinator *c, struct execution *x)
 
     kvs_buf_init(&results, c->route.svc->host, &transaction_memory);
     for (uint32_t i = 0; i < x->wb.count; i++) {
-        result_put(&results, &x->arena, &x->wb.ops[i]);
+        result_put(&results, &x->arena, &x->wb.ops[i], NULL);
     }
     execution_fini(x, c->route.svc);
     in = kvs_read_begin(kvs_buf_slice(&results));
@@ -350,7 +350,7 @@ static void home_execute(struct coordinator *c, const struct table *t, struct pa
     struct draft d;
     int rc;
 
-    execution_init(&x, s, a->home_ops, a->home->count, c->b->max_bytes);
+    execution_init(&x, s, a->home_ops, a->home->count, c->b->max_bytes, c->precedence.is_held);
     x.wb.acks = acks_of(c);
     x.wb.verdict = verdict;
     rc = draft_begin(p, &x.wb, &d);
@@ -364,14 +364,44 @@ static void home_execute(struct coordinator *c, const struct table *t, struct pa
     }
     execution_fini(&x, s);
     admit_end(s, &c->ticket);
-    if (rc == STEP_FAILED) {
-        home_fail(c, p);
-    } else if (rc == STEP_COLLIDED) {
+    if (rc == STEP_COLLIDED) {
         trouble_note(c, TROUBLE_COLLISION);
+    }
+    if (a->trouble == TROUBLE_FAILURE) {
+        home_fail(c, p);
+    } else if (a->trouble != TROUBLE_NONE) {
         attempt_fail(c);
     } else {
         home_refuse(c, rc);
     }
+}
+
+/* T11: the commit of a function does not wait, since whoever is in its way will most likely change
+ * what it has read. Its first check fails instead. That is remembered like any failure, so no
+ * earlier attempt with the same key can commit afterwards. */
+static void collision_judge(struct coordinator *c)
+{
+    if (c->attempt.trouble == TROUBLE_COLLISION && c->fails_if_busy) {
+        c->attempt.failure =
+            (struct failure){.result = WRITE_PRECONDITION, .version.epoch = EPOCH_UNKNOWN};
+        trouble_note(c, TROUBLE_FAILURE);
+    }
+}
+
+/* Returns 1 if a trouble has ended the attempt. */
+static int home_gives_up(struct coordinator *c, struct partition *p)
+{
+    trouble_note(c, decision_trouble(c, p));
+    collision_judge(c);
+    if (c->attempt.trouble == TROUBLE_NONE) {
+        return 0;
+    }
+    if (c->attempt.trouble == TROUBLE_FAILURE) {
+        home_fail(c, p);
+    } else {
+        attempt_fail(c);
+    }
+    return 1;
 }
 
 static void on_turn_to_decide(struct kvs_task *task)
@@ -398,13 +428,7 @@ void home_decide(struct coordinator *c)
         !partition_is_free(p, c->reservation, a->home_ops, a->home->count)) {
         trouble_note(c, TROUBLE_COLLISION);
     }
-    trouble_note(c, decision_trouble(c, p));
-    if (a->trouble == TROUBLE_FAILURE) {
-        home_fail(c, p);
-        return;
-    }
-    if (a->trouble != TROUBLE_NONE) {
-        attempt_fail(c);
+    if (home_gives_up(c, p)) {
         return;
     }
     verdict =
@@ -440,9 +464,7 @@ void home_begin(struct coordinator *c)
     if (!partition_is_free(p, c->reservation, a->home_ops, a->home->count)) {
         trouble_note(c, TROUBLE_COLLISION);
     }
-    trouble_note(c, decision_trouble(c, p));
-    if (a->trouble != TROUBLE_NONE) {
-        attempt_fail(c);
+    if (home_gives_up(c, p)) {
         return;
     }
     rc = partition_attempt_open(p, a->id);

@@ -20,9 +20,9 @@ void message_begin(struct storage *s, struct message *m, const struct step_head 
 {
     struct kvs_buf *b = &m->body;
 
-    *m = (struct message){.to = head->to};
+    *m = (struct message){.to = head->to, .timeout_ms = STEP_MS};
     kvs_buf_init(b, s->host, &transaction_memory);
-    kvs_buf_u8(b, (uint8_t)head->kind);
+    kvs_buf_u8(b, (uint8_t)(head->kind | head->flags));
     kvs_buf_u32(b, head->to.first_id);
     kvs_buf_u32(b, head->to.table_id);
     kvs_buf_u32(b, head->to.partition);
@@ -34,8 +34,8 @@ void message_begin(struct storage *s, struct message *m, const struct step_head 
 
 struct step_head head_take(struct kvs_reader *in)
 {
-    uint8_t kind = kvs_read_u8(in);
-    struct step_head head = {.kind = STEP_ABORT};
+    uint32_t byte = kvs_read_u8(in), kind = byte & ~STEP_FLAGS;
+    struct step_head head = {.kind = STEP_ABORT, .flags = byte & STEP_FLAGS};
 
     head.to.first_id = kvs_read_u32(in);
     head.to.table_id = kvs_read_u32(in);
@@ -44,7 +44,7 @@ struct step_head head_take(struct kvs_reader *in)
     head.attempt = kvs_read_u64(in);
     head.reservation = kvs_read_u64(in);
     head.keep_ms = kvs_read_u32(in);
-    if (kind < STEP_RESERVE || kind > STEP_ASK || head.keep_ms > RESERVED_MS_MAX) {
+    if (kind < STEP_RESERVE || kind > STEP_LOCATE || head.keep_ms > RESERVED_MS_MAX) {
         kvs_read_fail(in);
     } else {
         head.kind = (enum step_kind)kind;
@@ -79,7 +79,7 @@ void message_send(struct storage *s, struct message *m, void (*answered)(struct 
     m->call = (struct kvs_call){.method = "transactions.step",
                                 .body = kvs_buf_slice(&m->body),
                                 .content_type = "application/octet-stream",
-                                .timeout_ms = STEP_MS,
+                                .timeout_ms = m->timeout_ms,
                                 .cb = on_reply};
     kvs_buf_count(&m->body);
     LIST_INSERT_HEAD(&l->messages, m, link);

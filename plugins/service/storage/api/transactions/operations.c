@@ -155,7 +155,7 @@ uint64_t operations_size(struct partition *p, const struct write_op *ops, uint32
 }
 
 void execution_init(struct execution *x, struct storage *s, struct write_op *ops, uint32_t count,
-                    uint64_t max_bytes)
+                    uint64_t max_bytes, uint32_t has_precedence)
 {
     x->wb = (struct write_batch){.ops = ops,
                                  .count = count,
@@ -164,7 +164,7 @@ void execution_init(struct execution *x, struct storage *s, struct write_op *ops
                                  .room = &x->room,
                                  .node_room = &s->gets_room,
                                  .reservation = &x->results,
-                                 .reserved_bytes = &x->reserved_bytes};
+                                 .reserved_bytes = has_precedence ? NULL : &x->reserved_bytes};
     x->results = (struct kvs_reservation){.use = KVS_FOR_OUTPUT};
     x->max_bytes = max_bytes;
     atomic_init(&x->reserved_bytes, 0);

@@ -2,6 +2,7 @@
  *
  * Takes a step of a transaction on the leader of a partition; see transactions.h. */
 #include "api/transactions/transactions.h"
+#include "kvs/levels.h"
 
 struct step {
     struct route route; /* must be first */
@@ -138,6 +139,7 @@ static void execution_tell(struct step *st, const struct table *t, struct partit
 {
     struct storage *s = st->route.svc;
     int has_voted = rc == 0 && st->head.kind == STEP_PREPARE;
+    int tells_since = (st->head.flags & STEP_TELLS_SINCE) != 0;
     struct failure failure;
 
     reply_begin(st, rc == 0 ? REPLY_DONE : rc == STEP_FAILED ? REPLY_FAILED : REPLY_NO);
@@ -146,7 +148,10 @@ static void execution_tell(struct step *st, const struct table *t, struct partit
         st->voter = p;
     }
     for (uint32_t i = 0; rc == 0 && i < st->count; i++) {
-        result_put(&st->reply, &x->arena, &st->ops[i]);
+        const struct write_op *op = &st->ops[i];
+
+        result_put(&st->reply, &x->arena, op,
+                   tells_since ? position_members(&x->arena, &st->head.to, p, op) : NULL);
     }
     if (rc == STEP_FAILED) {
         failure = failure_of(s, t, x);
@@ -164,26 +169,36 @@ static void execution_tell(struct step *st, const struct table *t, struct partit
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
-static void step_prepare(struct step *st, const struct table *t, struct partition *p)
+static uint32_t has_precedence(const struct step *st)
+{
+    return (st->head.flags & STEP_HAS_PRECEDENCE) != 0;
+}
+
+/* T18: whether intents of this size are written however many others there are. */
+static int passes_crowd(const struct step *st, uint64_t size)
+{
+    if (has_precedence(st) || size == 0) {
+        return 1;
+    }
+    if (loop_here(st->route.svc)->map->feature_level < KVS_LEVEL_PRECEDENCE) {
+        return 1; /* its coordinator could not take a turn */
+    }
+    return (st->head.flags & STEP_IS_NARROW) != 0 && size <= KVS_BUDGET_SMALL;
+}
+
+static void intents_try(struct step *st, const struct table *t, struct partition *p, uint64_t size)
 {
     struct storage *s = st->route.svc;
     struct preparation *prep = &st->preparation;
+    /* Until it is applied, the data is in the intent, too. */
+    enum verdict verdict = admit(s, &st->ticket, 2 * size, &st->route.req->task);
     struct execution x;
-    enum verdict verdict;
     int rc;
 
-    if (prepare_is_barred(s, t, prep->home_id)) {
-        admit_end(s, &st->ticket);
-        reply_only(st, REPLY_STALE);
-        return;
-    }
-    /* Until it is applied, the data is in the intent, too. */
-    verdict =
-        admit(s, &st->ticket, 2 * operations_size(p, st->ops, st->count), &st->route.req->task);
     if (verdict == WAIT) {
         return;
     }
-    execution_init(&x, s, st->ops, st->count, st->max_bytes);
+    execution_init(&x, s, st->ops, st->count, st->max_bytes, has_precedence(st));
     x.wb.verdict = verdict;
     prep->wb = &x.wb;
     prep->attempt = st->head.attempt;
@@ -197,6 +212,27 @@ static void step_prepare(struct step *st, const struct table *t, struct partitio
     execution_tell(st, t, p, &x, rc);
 }
 
+static void step_prepare(struct step *st, const struct table *t, struct partition *p)
+{
+    struct storage *s = st->route.svc;
+    uint64_t size;
+
+    if (prepare_is_barred(s, t, st->preparation.home_id)) {
+        admit_end(s, &st->ticket);
+        reply_only(st, REPLY_STALE);
+        return;
+    }
+    size = operations_size(p, st->ops, st->count);
+    if (account_intend(&s->account, size) || passes_crowd(st, size)) {
+        intents_try(st, t, p, size);
+    } else {
+        admit_end(s, &st->ticket);
+        problem_no_room(st->route.req);
+        kvs_complete(s->host, st->route.req);
+    }
+    account_intended(&s->account, size);
+}
+
 static void step_read(struct step *st, const struct table *t, struct partition *p)
 {
     struct route *r = &st->route;
@@ -207,7 +243,7 @@ static void step_read(struct step *st, const struct table *t, struct partition *
                         partition_await_read(p, &st->wait, st->ops, st->count, &r->req->task))) {
         return;
     }
-    execution_init(&x, r->svc, st->ops, st->count, st->max_bytes);
+    execution_init(&x, r->svc, st->ops, st->count, st->max_bytes, has_precedence(st));
     rc = partition_observe(p, &x.wb, st->head.attempt);
     if (rc == 0 && st->head.attempt == 0) {
         partition_release(p, st->head.reservation, st->head.keep_ms);
@@ -302,6 +338,10 @@ static void step_run(struct route *r, const struct table *t, struct partition *p
         step_apply(st, p);
     } else if (kind == STEP_ABORT) {
         step_abort(st, p);
+    } else if (kind == STEP_LOCATE) {
+        reply_begin(st, REPLY_DONE);
+        position_put(&st->reply, p);
+        reply_send(st);
     } else {
         step_ask(st, p);
     }

@@ -22,6 +22,10 @@ void trouble_fail(struct coordinator *c, const struct party *party, struct failu
 {
     struct attempt *a = &c->attempt;
 
+    if (failure.result == WRITE_BUSY) {
+        trouble_note(c, TROUBLE_NO_ROOM);
+        return;
+    }
     failure.index = party->places[failure.index].index;
     if (a->trouble != TROUBLE_FAILURE || failure.index < a->failure.index) {
         a->failure = failure;
@@ -45,6 +49,8 @@ void trouble_code(struct coordinator *c, int rc)
 
     if (rc == KVS_ENOTLEADER || rc == KVS_ECONFLICT || rc == KVS_EUNREACHABLE) {
         trouble_note(c, TROUBLE_STALE);
+    } else if (rc == KVS_ENOMEM && kvs_memory_is_short(c->route.svc->host)) {
+        trouble_note(c, TROUBLE_NO_ROOM);
     } else {
         trouble_problem(c, problem, detail);
     }
@@ -60,6 +66,8 @@ static void trouble_relay(struct coordinator *c, const struct kvs_call *call, in
     }
     if (rc == KVS_ECANCELED || (rc == 0 && call->status == 504)) {
         trouble_note(c, TROUBLE_STALE);
+    } else if (strcmp(seen.code, "busy") == 0) {
+        trouble_note(c, TROUBLE_NO_ROOM);
     } else if (seen.code[0] == '\0') {
         trouble_code(c, rc == KVS_ENOMEM || rc == KVS_ESTATE ? rc : KVS_ETIMEDOUT);
     } else {
@@ -245,7 +253,8 @@ void party_results_take(struct party *party, struct kvs_reader *in)
     struct kvs_reader copy;
 
     /* They are in memory twice, since they are joined. */
-    if (!share_reserve(c->route.svc->host, &a->memory, &a->reserved_bytes,
+    if (!share_reserve(c->route.svc->host, &a->memory,
+                       c->precedence.is_held ? NULL : &a->reserved_bytes,
                        a->memory.bytes + 2 * in->rest.len, a->party_count == 1) ||
         (in->rest.ptr = kvs_arena_strdup(&a->arena, in->rest)) == NULL) {
         trouble_code(c, KVS_ENOMEM);
@@ -313,7 +322,7 @@ int party_answered(struct party *party, enum step_kind kind, int rc)
     } else {
         trouble_note(c, reply == REPLY_NO ? TROUBLE_COLLISION : TROUBLE_STALE);
     }
-    if (in.failed && c->attempt.trouble < TROUBLE_ERROR) {
+    if (in.failed && c->attempt.trouble == TROUBLE_NONE) {
         trouble_code(c, KVS_EPEER);
     }
     return reply == REPLY_DONE && !in.failed;

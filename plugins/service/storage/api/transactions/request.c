@@ -290,6 +290,8 @@ static void transaction_go(struct batch_request *b)
     c->reservation = reservation.ptr == NULL ? 0 : kvs_hash64(reservation, 0) | 1;
     c->is_reserved = reservation.ptr != NULL;
     c->keep_ms = (uint32_t)arg_of(req, TRANSACTION_RESERVE).u;
+    c->positions = (enum positions)arg_of(req, TRANSACTION_POSITIONS).u;
+    c->fails_if_busy = arg_of(req, TRANSACTION_IF_BUSY).u != 0 && b->ops[0].op.kind == WRITE_CHECK;
     coordinator_begin(c, t);
 }
 

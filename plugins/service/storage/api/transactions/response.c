@@ -53,12 +53,17 @@ struct failure failure_take(struct kvs_reader *in)
     return f;
 }
 
-void result_put(struct kvs_buf *b, struct kvs_arena *arena, const struct write_op *op)
+void result_put(struct kvs_buf *b, struct kvs_arena *arena, const struct write_op *op,
+                const char *more)
 {
     char size[KVS_VARINT_SIZE_MAX];
     size_t at = b->len, len, size_len;
 
     result_render(b, arena, op, 0);
+    if (more != NULL && !b->failed) {
+        b->len -= strlen("}");
+        kvs_buf_printf(b, "%s}", more);
+    }
     len = b->len - at;
     size_len = kvs_varint_put(size, len);
     if (kvs_buf_reserve(b, size_len) != NULL) {

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * Shared by the files for transactions. T1 to T17 are the rules in ../../transactions.md.
+ * Shared by the files for transactions. T1 to T18 are the rules in ../../transactions.md.
  *
  *   request.c      checks a request, and takes it to its home
  *   plan.c         sorts its operations by partition, and collects what the partitions reply
  *   attempt.c      the course of an attempt: reserving, reading, preparing; repeats it
+ *   precedence.c   lets transactions take turns when memory is short
+ *   positions.c    adds positions in the logs to the results of a read
  *   home.c         executes the home's operations, decides, and recalls earlier attempts
  *   response.c     results and failures, as they are remembered and as the client gets them
  *   message.c      sends a step to a partition
@@ -37,6 +39,7 @@ extern const struct kvs_mem_tag transaction_memory;
  *
  *   PREPARE  sized votes, a sized result for each operation, u64 floor
  *   READ     a sized result for each operation
+ *   LOCATE   u32 leader epoch, u64 high watermark
  *   APPLY    for each vote, the version of its first record: u32 epoch, u64 offset */
 enum step_kind {
     STEP_RESERVE = 1,
@@ -44,9 +47,16 @@ enum step_kind {
     STEP_READ,
     STEP_VERIFY,
     STEP_APPLY,
-    STEP_ABORT, /* also ends a read */
-    STEP_ASK,   /* T6: is the attempt open or decided? */
+    STEP_ABORT,  /* also ends a read */
+    STEP_ASK,    /* T6: is the attempt open or decided? */
+    STEP_LOCATE, /* T11: how far is the log committed? */
 };
+
+/* They share a byte with the kind, and need KVS_LEVEL_PRECEDENCE or KVS_LEVEL_POSITIONS. */
+#define STEP_HAS_PRECEDENCE 0x80u /* T18 */
+#define STEP_IS_NARROW      0x40u /* its transaction has few partitions */
+#define STEP_TELLS_SINCE    0x20u /* T11: the results of its gets have positions */
+#define STEP_FLAGS          0xe0u
 
 enum reply {
     REPLY_DONE,
@@ -68,6 +78,7 @@ struct step_head {
      * attempt releases it after keep_ms. */
     uint64_t reservation;
     uint32_t keep_ms;
+    uint32_t flags;
 };
 
 struct message {
@@ -75,6 +86,7 @@ struct message {
     LIST_ENTRY(message) link;
     struct address to;
     uint32_t leader_epoch, is_canceled;
+    uint64_t timeout_ms; /* may be lowered before it is sent */
     struct kvs_buf body;
     /* rc is 0 if call.status and call.reply are valid, or KVS_ECANCELED if the partition has got
      * another leader. May be called before message_send returns. */
@@ -112,7 +124,7 @@ struct write_op *operations_take(struct kvs_reader *in, uint64_t count, struct k
 /* About how much memory they add. */
 uint64_t operations_size(struct partition *p, const struct write_op *ops, uint32_t count);
 void execution_init(struct execution *x, struct storage *s, struct write_op *ops, uint32_t count,
-                    uint64_t max_bytes);
+                    uint64_t max_bytes, uint32_t has_precedence);
 /* Frees the results. x->wb may still wait for a commit. */
 void execution_fini(struct execution *x, struct storage *s);
 
@@ -129,8 +141,10 @@ struct failure {
 struct failure failure_of(struct storage *s, const struct table *t, const struct execution *x);
 void failure_put(struct kvs_buf *b, const struct failure *f);
 struct failure failure_take(struct kvs_reader *in);
-/* Appends the result of an operation, with its size. */
-void result_put(struct kvs_buf *b, struct kvs_arena *arena, const struct write_op *op);
+/* Appends the result of an operation, with its size. `more` is NULL, or has further members, each
+ * after a comma. */
+void result_put(struct kvs_buf *b, struct kvs_arena *arena, const struct write_op *op,
+                const char *more);
 
 /* A *response* is a u8 enum response_kind, and then a failure, or a sized result for each
  * operation. A result is its JSON, in which render_version_text may have left gaps. */
@@ -185,7 +199,14 @@ struct party {
 };
 
 /* What keeps an attempt from succeeding. If there are several, the last one in this list counts. */
-enum trouble { TROUBLE_NONE, TROUBLE_COLLISION, TROUBLE_STALE, TROUBLE_ERROR, TROUBLE_FAILURE };
+enum trouble {
+    TROUBLE_NONE,
+    TROUBLE_COLLISION,
+    TROUBLE_NO_ROOM, /* other requests use the memory */
+    TROUBLE_STALE,
+    TROUBLE_ERROR,
+    TROUBLE_FAILURE,
+};
 
 /* All of it begins anew after a collision. */
 struct attempt {
@@ -206,6 +227,23 @@ struct attempt {
     const char *detail;
 };
 
+struct precedence {
+    TAILQ_ENTRY(coordinator) link;
+    struct kvs_wait wait;
+    void (*then)(struct coordinator *c, uint32_t has_it);
+    uint64_t since_ns;
+    uint32_t is_held;
+};
+
+/* The values of the header KVS-Positions. */
+enum positions { POSITIONS_NONE, POSITIONS_ITEMS, POSITIONS_LOGS };
+
+struct logs {
+    struct kvs_buf text; /* the members of a JSON object */
+    uint32_t awaited_count;
+    void (*then)(struct coordinator *c);
+};
+
 struct coordinator {
     struct route route; /* must be first */
     struct batch_request *b;
@@ -215,7 +253,11 @@ struct coordinator {
     uint64_t reservation;
     uint32_t keep_ms;
     uint32_t is_reserved; /* partitions may have its reservation */
-    uint32_t attempt_count;
+    uint32_t fails_if_busy;
+    enum positions positions;
+    struct logs logs;
+    uint32_t collision_count, shortage_count; /* of its attempts */
+    struct precedence precedence;
     struct attempt attempt;
     struct kvs_task task;
     struct ticket ticket;
@@ -254,6 +296,21 @@ void attempt_fail(struct coordinator *c);
 void coordinator_end(struct coordinator *c);
 /* Gives c->outcome to the client, and ends the coordinator. */
 void coordinator_respond(struct coordinator *c);
+
+/* precedence.c. Calls `then` later, when the coordinator has precedence or has waited in vain. If it
+ * has that already, it only pauses. */
+void precedence_await(struct coordinator *c, void (*then)(struct coordinator *c, uint32_t has_it));
+void precedence_end(struct coordinator *c);
+
+/* positions.c. Fills c->logs.text, and then calls `then`. */
+void logs_ask(struct coordinator *c, void (*then)(struct coordinator *c));
+/* Adds them to the first result of the attempt. */
+void logs_attach(struct coordinator *c);
+/* Appends the reply to STEP_LOCATE. */
+void position_put(struct kvs_buf *b, struct partition *p);
+/* The members `log` and `since` for the result of a get; or NULL. */
+const char *position_members(struct kvs_arena *arena, const struct address *at, struct partition *p,
+                             const struct write_op *op);
 
 /* home.c. These continue a transaction that writes. */
 void home_begin(struct coordinator *c);

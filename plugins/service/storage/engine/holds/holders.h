@@ -8,6 +8,7 @@
  *   draft.c    adds records to a write that can still be undone
  *   steps.c    prepares, applies and removes intents; remembers responses
  *   observe.c  consistent reads
+ *   locate.c   since when an item is unchanged
  *
  * A partition has `holds` only while it needs them, so other requests pay one test. */
 #ifndef STORAGE_HOLDERS_H
@@ -49,6 +50,7 @@ struct holder {
     uint64_t until_ms; /* of an observer: the first deadline of its items; 0: one has changed */
     const struct item *note;
     struct kvs_task *task;
+    struct hold_wait *wait; /* valid as long as `task` is set */
     struct kvs_reservation memory;
     struct hold name;
     struct hold holds[]; /* [count] */

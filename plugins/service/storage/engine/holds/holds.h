@@ -22,18 +22,26 @@ uint64_t hold_of(const struct write_op *op);
 enum hold_turn {
     TURN_NOW,
     TURN_LATER,  /* the task is posted later. It looks for the partition, and asks again */
-    TURN_MISSED, /* the request has waited for HOLD_WAIT_MS */
+    TURN_MISSED, /* the request has waited for HOLD_WAIT_MS, or was released */
 };
 
 /* The state of a request that may have to wait. It begins zeroed, and so it is after TURN_NOW. */
 struct hold_wait {
     uint64_t owner, since_ns;
-    uint64_t horizon; /* a reader waits only for the intents below this offset */
+    uint32_t is_released; /* its owner no longer wants the items */
+    /* A reader waits only for the intents from before this time. A request that visits several
+     * partitions in turn sets the same horizon for each. Otherwise it is that of the first call. */
+    uint64_t horizon;
     /* After TURN_MISSED: the home of the intent, with a key that is valid in this round. The first
      * id of its table is 0 if a reservation is in the way. */
     uint32_t home_id;
     struct kvs_slice home_key;
 };
+
+static inline uint64_t horizon_now(const struct kvs_host *host)
+{
+    return kvs_mono_ns(host) + 1;
+}
 
 /* Whether any request may have to wait, or partition_holds_upkeep has work. */
 int partition_has_holds(const struct partition *p);
@@ -42,8 +50,8 @@ int partition_has_holds(const struct partition *p);
 enum hold_turn partition_await_write(struct partition *p, struct hold_wait *w,
                                      const struct write_op *ops, uint32_t count,
                                      struct kvs_task *task);
-/* T7, T8: waits for the intents that wrote these items when it was first called, or any items if
- * `ops` is NULL. */
+/* T7, T8: waits for the intents before the horizon that write these items, or any items if `ops`
+ * is NULL. */
 enum hold_turn partition_await_read(struct partition *p, struct hold_wait *w,
                                     const struct write_op *ops, uint32_t count,
                                     struct kvs_task *task);
@@ -57,8 +65,8 @@ enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint6
 /* Whether a transaction with this reservation can use the items without passing anybody. */
 int partition_is_free(struct partition *p, uint64_t owner, const struct write_op *ops,
                       uint32_t count);
-/* Ends the reservations of this owner after keep_ms, which may be 0. Also ends the open attempt or
- * the read that has this id. */
+/* Ends the reservations of this owner after keep_ms, which may be 0. With 0, its requests also stop
+ * waiting. Also ends the open attempt or the read that has this id. */
 void partition_release(struct partition *p, uint64_t owner, uint64_t keep_ms);
 
 /* Called periodically. Ends the reservations and waits that are over. */

@@ -206,6 +206,7 @@ void note_count(struct partition *p, const struct item *note, int sign)
 
         p->intended_count += one * intent.added_count;
         p->intended_bytes += one * intent.added_bytes;
+        p->intent_bytes += one * item_value_len(note);
     }
 }
 

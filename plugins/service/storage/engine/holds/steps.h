@@ -107,6 +107,13 @@ int partition_await_reads(struct partition *p, struct write_batch *wb);
  * follow, without operations. */
 int partition_is_unchanged(struct partition *p, uint64_t read);
 
+/* T11: the leader epoch, and the offset below which the log is committed. */
+struct version partition_locate(struct partition *p);
+/* Whether it is known that no record from some offset on has changed the item. *ret_since gets that
+ * offset, and the leader epoch. */
+int partition_unchanged_since(struct partition *p, const struct write_op *op,
+                              struct version *ret_since);
+
 /* ---- the home -------------------------------------------------------------------------------- */
 
 /* The value of a decision. */

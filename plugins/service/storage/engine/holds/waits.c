@@ -91,12 +91,18 @@ int partition_is_free(struct partition *p, uint64_t owner, const struct write_op
     return 1;
 }
 
-/* An intent below the horizon that has this item, and writes it unless `word` does. */
+/* Those of former leaders count, however late this replica has got them. */
+static int is_before(const struct partition *p, const struct holder *intent, uint64_t horizon)
+{
+    return intent->since_ns < horizon || item_offset(intent->note) < p->epoch_start;
+}
+
+/* An intent before the horizon that has this item, and writes it unless `word` does. */
 static const struct holder *intent_at(const struct partition *p, uint64_t word, uint64_t horizon)
 {
     for (const struct hold *h = hold_first(p, word); h != NULL; h = hold_next(h)) {
         if (h->holder->kind == HOLDER_INTENT && ((h->word | word) & HOLD_WRITES) != 0 &&
-            item_offset(h->holder->note) < horizon) {
+            is_before(p, h->holder, horizon)) {
             return h->holder;
         }
     }
@@ -144,14 +150,28 @@ static int is_next(const struct partition *p, const struct holder *h)
     return 1;
 }
 
+/* Returns whether the holder is a writer that has now got its turn. */
+static int turn_give(struct partition *p, struct holder *h)
+{
+    if (h->kind != HOLDER_WRITER || !is_next(p, h)) {
+        return 0;
+    }
+    p->holds->counts[HOLDER_WRITER]--;
+    p->holds->counts[HOLDER_RESERVATION]++;
+    h->kind = HOLDER_RESERVATION;
+    h->due_ns = kvs_mono_ns(p->host) + RESERVED_MS_MAX * NS_PER_MS;
+    task_post(p, h);
+    return 1;
+}
+
+/* A request that a client has repeated shares the turn of the one that it has given up. */
 static void writer_look(struct partition *p, struct holder *h)
 {
-    if (h->kind == HOLDER_WRITER && is_next(p, h)) {
-        p->holds->counts[HOLDER_WRITER]--;
-        p->holds->counts[HOLDER_RESERVATION]++;
-        h->kind = HOLDER_RESERVATION;
-        h->due_ns = kvs_mono_ns(p->host) + RESERVED_MS_MAX * NS_PER_MS;
-        task_post(p, h);
+    if (!turn_give(p, h)) {
+        return;
+    }
+    for (const struct hold *same = hold_first(p, h->owner); same != NULL; same = hold_next(same)) {
+        (void)turn_give(p, same->holder);
     }
 }
 
@@ -167,6 +187,19 @@ static void writers_look(struct partition *p, uint64_t word)
             return;
         }
     }
+}
+
+static int may_pass(const struct partition *p, const struct holder *h)
+{
+    if (!h->is_plain) {
+        return holder_find(p, HOLDER_RESERVATION, h->owner) != NULL;
+    }
+    for (uint32_t i = 0; i < h->count; i++) {
+        if ((h->holds[i].word & HOLD_WRITES) == 0) {
+            return 1;
+        }
+    }
+    return holder_count(p, HOLDER_BARRIER) > 0;
 }
 
 static void all_writers_look(struct partition *p)
@@ -203,11 +236,15 @@ void partition_release(struct partition *p, uint64_t owner, uint64_t keep_ms)
     while (next != NULL) {
         struct holder *h = next->holder;
         int is_own = next == &h->name && h->owner == owner;
+        int stops_waiting = is_own && h->kind == HOLDER_WRITER && keep_ms == 0;
 
         next = hold_next(next);
+        if (stops_waiting) {
+            h->wait->is_released = 1;
+        }
         if (is_own && h->kind == HOLDER_RESERVATION && keep_ms != 0) {
             h->due_ns = kvs_mono_ns(p->host) + keep_ms * NS_PER_MS;
-        } else if (is_own && h->kind > HOLDER_DECISION && h->task == NULL) {
+        } else if (is_own && h->kind > HOLDER_DECISION && (h->task == NULL || stops_waiting)) {
             holder_end(p, h);
             next = hold_first(p, owner);
         }
@@ -236,7 +273,12 @@ void partition_holds_upkeep(struct partition *p)
             holder_end(p, h);
         }
     }
-    all_writers_look(p);
+    /* Only those who may pass others. To look at all would take the square of their number. */
+    for (struct holder *h = TAILQ_FIRST(&p->holds->claims); h != NULL; h = TAILQ_NEXT(h, link)) {
+        if (h->kind == HOLDER_WRITER && may_pass(p, h)) {
+            writer_look(p, h);
+        }
+    }
     if (p->holds->hold_count == 0) {
         holds_free(p);
     }
@@ -289,6 +331,7 @@ static enum hold_turn turn_later(struct partition *p, struct hold_wait *w,
     }
     h->is_plain = like->is_plain;
     h->task = like->task;
+    h->wait = w;
     h->due_ns = due_ns;
     return TURN_LATER;
 }
@@ -330,6 +373,9 @@ enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint6
     if (!takes_writes(p) || p->closing) {
         return turn_now(p, w);
     }
+    if (w->is_released) {
+        return TURN_MISSED;
+    }
     obstacle = obstacle_of(p, &(struct wish){owner, UINT64_MAX, 0}, holds);
     if (obstacle != NULL) {
         return turn_later(p, w, obstacle,
@@ -367,7 +413,7 @@ static const struct holder *intent_first(const struct partition *p, uint64_t hor
 {
     for (const struct holder *h = TAILQ_FIRST(&p->holds->notes); h != NULL;
          h = TAILQ_NEXT(h, link)) {
-        if (h->kind == HOLDER_INTENT && item_offset(h->note) < horizon &&
+        if (h->kind == HOLDER_INTENT && is_before(p, h, horizon) &&
             (!must_write || has_writes(h))) {
             return h;
         }
@@ -384,7 +430,7 @@ enum hold_turn partition_await_read(struct partition *p, struct hold_wait *w,
     if (KVS_LIKELY(!may_hold(p) || holder_count(p, HOLDER_INTENT) == 0)) {
         return turn_now(p, w);
     }
-    w->horizon = w->horizon != 0 ? w->horizon : p->leo;
+    w->horizon = w->horizon != 0 ? w->horizon : horizon_now(p->host);
     if (ops == NULL) {
         intent = intent_first(p, w->horizon, 1);
     }

@@ -28,6 +28,7 @@ struct holding partition_holding(const struct partition *p)
     uint64_t staying = p->live_bytes + p->entry_bytes + maps_memory(p);
     struct holding h = {.remembered = p->answer_bytes + p->conf.index->memory(p->answers),
                         .replies = p->reply_bytes,
+                        .intents = p->intent_bytes,
                         .leaving = p->item_bytes - p->live_bytes};
 
     if (p->conf.limits.evicts && !p->is_damaged) {
