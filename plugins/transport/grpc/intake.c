@@ -6,8 +6,10 @@
 
 /* Bodies up to this size are accepted however much memory others use. */
 #define BODY_SMALL (64u << 10)
-/* A client may leave a page of a list unread for as long as it likes. */
-#define UNREAD_PAGE_MAX (512u << 10)
+/* In place of KVS_STALL_MS for a list, whose client may work on each item before it reads on. */
+#define LIST_STALL_MS 10000u
+/* Smaller responses to another server may stay unread for any time. */
+#define PEER_UNREAD_MAX (512u << 10)
 
 /* ---- the request on its way in --------------------------------------------------------------- */
 
@@ -399,19 +401,20 @@ static void check_asking(struct stream *st, uint64_t now)
     }
 }
 
-/* Ends requests that do not arrive in time or get no response, and those that the client continues
- * to send after the response. */
-/* Whether the stream has held much memory for too long without any progress. */
+/* Whether the stream has held memory for too long without any progress. Many small responses of one
+ * connection count like a large one. */
 static int stream_stalls(struct stream *st, uint64_t now)
 {
     uint64_t unsent = st->out.len - st->out_at + st->body.len - st->body_at;
     uint64_t moved = st->in.len + st->out_at + st->body_at + st->count;
     int is_peer = st->rpc != NULL && st->rpc->serve == peer_serve;
+    int is_list = st->rpc != NULL && st->rpc->serve == pages_serve;
     int is_arriving = !st->in.complete && st->for_message.bytes > KVS_STALL_SIZE;
-    uint64_t limit_ms = is_peer ? KVS_PEER_STALL_MS : KVS_STALL_MS;
+    int is_unread = is_peer ? unsent > PEER_UNREAD_MAX && st->req.forwarded
+                            : unsent > 0 && st->link->owed > KVS_STALL_SIZE;
+    uint64_t limit_ms = is_peer ? KVS_PEER_STALL_MS : is_list ? LIST_STALL_MS : KVS_STALL_MS;
 
-    if (moved != st->moved || (unsent <= UNREAD_PAGE_MAX && !is_arriving) ||
-        (is_peer && !is_arriving && !st->req.forwarded)) {
+    if (moved != st->moved || (!is_unread && !is_arriving)) {
         st->moved = moved;
         st->moved_ns = now;
     }
@@ -439,6 +442,8 @@ static int stalled_shed(struct link *l, uint64_t now)
     return 1;
 }
 
+/* Ends requests that do not arrive in time or get no response, and those that the client continues
+ * to send after the response. */
 void server_sweep(struct link *l, uint64_t now)
 {
     uint64_t timeout_ns = l->hub->grpc->conf->request_timeout_ms * 1000000u;

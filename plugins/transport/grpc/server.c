@@ -372,7 +372,10 @@ void stream_end_well(struct stream *st)
 
 void stream_answered(struct stream *st)
 {
-    (st->out.cap > LARGE_ANSWER ? kvs_buf_fini : kvs_buf_clear)(&st->out);
+    /* A stream of pages may now wait for a long time. */
+    int keeps_buffer = st->out.cap <= LARGE_ANSWER && st->rpc->more == NULL;
+
+    (keeps_buffer ? kvs_buf_clear : kvs_buf_fini)(&st->out);
     st->out_at = st->body_at = 0;
     st->body = kvs_slice(NULL, 0);
     stream_owe(st, 0);

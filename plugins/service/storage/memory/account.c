@@ -72,7 +72,7 @@ static struct balance balance_of(const struct account *a)
     b.working = b.used + claimed + sum_read(&a->flight) + sum_read(&a->requests);
     b.writing = claimed + sum_read(&a->flight) + leaving;
     /* Caches shrink before the limit, which leaves room for what the allocator adds. */
-    b.occupied = b.working + (cached == 0 ? b.used / ALLOCATOR_PART : 0);
+    b.occupied = b.working + sum_read(&a->listening) + (cached == 0 ? b.used / ALLOCATOR_PART : 0);
     b.lasting = left_of(b.marks.ceiling, b.occupied + (cached == 0 ? program_of(b.used) : 0));
     b.room = larger(b.lasting, left_of(b.marks.reserve, claimed + procedures));
     b.is_full = b.used > b.marks.refuse + forgotten + smaller(passing, b.marks.overdraft);
@@ -98,7 +98,7 @@ struct balance account_balance(struct account *a)
 uint64_t account_held(const struct account *a)
 {
     return sum_read(&a->all) + sum_read(&a->procedures) + sum_read(&a->claimed) +
-           sum_read(&a->flight);
+           sum_read(&a->flight) + sum_read(&a->listening);
 }
 
 uint64_t account_least(const struct account *a)
@@ -280,6 +280,23 @@ int account_intend(struct account *a, uint64_t bytes)
 void account_intended(struct account *a, uint64_t bytes)
 {
     (void)atomic_fetch_sub(&a->intending, bytes);
+}
+
+int account_listen(struct account *a, uint64_t bytes)
+{
+    uint64_t all = atomic_fetch_add(&a->listening, bytes) + bytes;
+    struct balance b = balance_of(a);
+
+    if (all > 2 * b.marks.reserve + left_of(b.marks.refuse, b.used) / 4) {
+        account_listened(a, bytes);
+        return 0;
+    }
+    return 1;
+}
+
+void account_listened(struct account *a, uint64_t bytes)
+{
+    (void)atomic_fetch_sub(&a->listening, bytes);
 }
 
 void account_awaited(struct account *a, uint64_t since_ns, uint64_t now_ns)

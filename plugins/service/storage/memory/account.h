@@ -49,6 +49,7 @@ struct account {
     _Atomic uint64_t grown;      /* towards the next marks.step */
     /* Work in progress: running calls, and batches on their way to the disk. */
     _Atomic uint64_t claimed, flight;
+    _Atomic uint64_t listening; /* see account_listen */
     /* The last result of count_requests, and the part of it that is for their bodies. */
     _Atomic uint64_t requests, bodies;
     _Atomic uint64_t held_max; /* a request waits until `used` has shrunk to this; or 0 */
@@ -118,6 +119,11 @@ void account_release(struct account *a, uint64_t bytes);
 int account_intend(struct account *a, uint64_t bytes);
 /* The intents have been posted, or were not written. */
 void account_intended(struct account *a, uint64_t bytes);
+
+/* Sets memory aside for a request that follows changes, if all of these stay within their share.
+ * Returns 1 if it has. account_listened has to follow. */
+int account_listen(struct account *a, uint64_t bytes);
+void account_listened(struct account *a, uint64_t bytes);
 
 /* Called while something waits for caches to make room, as it has since that time. If they free
  * nothing for long, as when replicas are down, the account *stalls*, and nothing may wait. That

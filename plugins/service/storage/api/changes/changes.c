@@ -22,6 +22,9 @@
 /* How long another server may wait for changes before it responds. This is short, because the call
  * goes on if a page is sent meanwhile. */
 #define ASK_MS 5000u
+/* What a transport keeps for a call, and for each partition in its cursors. */
+#define CALL_BYTES  8192u
+#define PLACE_BYTES 64u
 
 const struct kvs_mem_tag feed_memory = {"storage.changes"};
 
@@ -231,6 +234,42 @@ static int somebody_rests(const struct feed *f)
     return n > 0;
 }
 
+/* About what the request keeps besides its changes, unless it has a connection of its own. The manual
+ * allows for the memory of connections, but one of gRPC can carry a thousand requests. */
+static uint64_t kept_bytes_of(const struct feed *f)
+{
+    const struct kvs_request *req = f->req;
+
+    if (req->transport == NULL || strcmp(req->transport, "grpc") != 0) {
+        return 0;
+    }
+    return CALL_BYTES + sizeof *f + sizeof *f->held + sizeof *f->copied +
+           f->svc->host->loop_count * sizeof *f->shares +
+           f->part_count * (sizeof *f->parts + PLACE_BYTES);
+}
+
+int feed_memory_take(struct feed *f)
+{
+    uint64_t bytes = f->kept_bytes == 0 ? kept_bytes_of(f) : 0;
+
+    if (bytes != 0 && !account_listen(&f->svc->account, bytes)) {
+        kvs_postpone(f->req, 503, "busy", 1000,
+                     "the calls that follow changes on this server use all the memory that there "
+                     "is for them: try another server, or raise memory_limit");
+        return 0;
+    }
+    f->kept_bytes += bytes;
+    return 1;
+}
+
+/* A page for another server, such as one for the archive, takes its memory only in order to wait.
+ * Sets the response if it returns 0. */
+static int place_take(struct feed *f)
+{
+    f->has_place = feed_memory_take(f) && wait_enter(f->svc, f->req);
+    return (int)f->has_place;
+}
+
 static void visited(struct kvs_task *task)
 {
     struct feed *f = KVS_CONTAINER_OF(task, struct feed, visited);
@@ -247,10 +286,9 @@ static void visited(struct kvs_task *task)
         visit(f, FEED_END);
     } else if (feed_has_news(f) || turns || is_over(f)) {
         feed_answer(f);
-    } else if (!f->has_place && !wait_enter(f->svc, f->req)) {
+    } else if (!f->has_place && !place_take(f)) {
         feed_finish(f);
     } else {
-        f->has_place = 1;
         visit(f, FEED_SETTLE);
     }
 }
@@ -370,10 +408,9 @@ void feed_begin(struct feed *f, const struct table *t)
     } else if (rc != 0) {
         kvs_problem_code(req, rc, "out of memory");
         feed_finish(f);
-    } else if (f->form != FORM_PAGE && !wait_enter(s, req)) {
+    } else if (f->form != FORM_PAGE && !place_take(f)) {
         feed_finish(f);
     } else {
-        f->has_place = f->form != FORM_PAGE;
         visit(f, FEED_LOOK);
     }
 }

@@ -155,6 +155,7 @@ struct feed {
     enum feed_phase phase; /* changes only between visits */
     /* Used only on the loop of the request. */
     uint32_t is_woken, has_place;
+    uint64_t kept_bytes;    /* see account_listen */
     uint32_t is_first;      /* it begins here, so it can have missed no changes yet */
     uint32_t is_at_leaders; /* its shares were made while feed_is_beginning */
     uint32_t is_reset;      /* the next page of a live query is a first one */
@@ -210,6 +211,9 @@ extern const struct kvs_mem_tag feed_memory;
 
 /* changes.c */
 
+/* Sets memory aside for f->part_count partitions, unless it has. Otherwise sets the response, and
+ * returns 0. feed_release gives it back. */
+int feed_memory_take(struct feed *f);
 /* Starts a request. Everything but its shares must be set. */
 void feed_begin(struct feed *f, const struct table *t);
 /* Starts to collect changes for the next page of a stream. */

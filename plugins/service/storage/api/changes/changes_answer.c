@@ -41,6 +41,8 @@ void feed_release(struct feed *f)
         wait_leave(f->svc, f->req);
         f->has_place = 0;
     }
+    account_listened(&f->svc->account, f->kept_bytes);
+    f->kept_bytes = 0;
     shares_release(f);
 }
 

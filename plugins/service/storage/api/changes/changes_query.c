@@ -26,8 +26,11 @@ static int range_of(struct kvs_slice text, uint32_t count, uint64_t *ret_first, 
 static int parts_make(struct feed *f, uint64_t first, uint64_t end)
 {
     f->part_count = (uint32_t)(end - first);
-    f->parts = kvs_arena_calloc(&f->req->arena, (f->part_count + 1) * sizeof *f->parts);
+    if (feed_memory_take(f)) {
+        f->parts = kvs_arena_calloc(&f->req->arena, (f->part_count + 1) * sizeof *f->parts);
+    }
     if (f->parts == NULL) {
+        feed_release(f);
         kvs_complete(f->svc->host, f->req);
         return 1;
     }
@@ -198,14 +201,20 @@ static struct feed *feed_new(struct storage *s, struct kvs_request *req, const s
 
 static void take_rest_and_begin(struct feed *f, const struct table *t)
 {
+    struct account *account = &f->svc->account;
+    uint64_t kept_bytes;
+
     if (take_form(f) != 0) {
         return;
     }
     if (f->scope.owner.ptr != NULL ? take_owner(f, t) : take_partitions(f, t)) {
         return;
     }
+    kept_bytes = f->kept_bytes; /* a refusal ends the request, and `f` with it */
     if (take_after(f, t) == 0) {
         feed_begin(f, t);
+    } else {
+        account_listened(account, kept_bytes);
     }
 }
 
