@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: MIT
-target_sources(kvs-core PRIVATE router.c arguments.c commands.c request.c forward.c relay.c sample.c)
+target_sources(kvs-core PRIVATE router.c admission.c arguments.c commands.c request.c forward.c relay.c sample.c)

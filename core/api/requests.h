@@ -6,6 +6,7 @@
  *   router.c     finds the method for a verb and target     (any thread, read-only after boot)
  *   arguments.c  reads and checks parameters                (any thread)
  *   request.c    dispatch, completion, calls between services
+ *   admission.c  lets costly requests wait for their turn
  *   forward.c    lets another server answer
  *   relay.c      the same for methods that do not run here
  *   openapi.c    the OpenAPI document
@@ -73,6 +74,24 @@ int kvs__args_sent(struct kvs_request *req, const struct kvs_slice *path, uint32
 const char *kvs__shown(struct kvs_slice s, char text[64]);
 void kvs__request_id(struct kvs_request *req); /* assigns an id if the request has none */
 
+/* ---- admission.c ----------------------------------------------------------------------------- */
+
+struct kvs__lane;
+
+void kvs__admission_init(void); /* on the main thread */
+/* Returns 1 if the request may go to kvs__request_handle now. Otherwise it does so later, or is
+ * refused. */
+int kvs__admit(const struct kvs_host *host, struct kvs_request *req);
+/* Both let another request of its lane begin. The first is for one that has req->slot and is being
+ * delivered. The second is for any that begins a long wait, on any loop. */
+void kvs__slot_end(struct kvs_request *req);
+void kvs__slot_leave(struct kvs_request *req);
+/* The lane whose cost includes the work for this request; NULL: none. */
+void kvs__request_meter(struct kvs_request *req, struct kvs__lane *lane);
+/* From now on, this thread works for that lane, or for none. Returns the former one. */
+struct kvs__lane *kvs__meter_turn(struct kvs__lane *lane);
+struct kvs__lane *kvs__meter_lane(void);
+
 /* ---- request.c, forward.c, relay.c ----------------------------------------------------------- */
 
 #define KVS__REQUEST_DISPATCHED 1u /* flags in req->flags, besides KVS__REQUEST_ADMITTED */
@@ -82,6 +101,7 @@ void kvs__request_id(struct kvs_request *req); /* assigns an id if the request h
 int kvs__request_route(struct kvs_request *req);
 /* host: that of the transport, or of the plugin that calls. */
 void kvs__request_dispatch(const struct kvs_host *host, struct kvs_request *req);
+void kvs__request_handle(struct kvs_request *req); /* calls its handler */
 void kvs__request_complete(struct kvs_request *req);
 int kvs__request_call(const struct kvs_host *host, struct kvs_call *call, struct kvs_error *err);
 void kvs__request_call_cancel(const struct kvs_host *host, struct kvs_call *call);

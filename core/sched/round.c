@@ -12,6 +12,9 @@
 #define PASS_MAX  16u
 #define PASSES_NS 2000000u
 
+#define REST_NS      50000u    /* a shorter wait between two rounds has found events at once */
+#define SATURATED_NS 20000000u /* without a rest */
+
 #define BIT(of) (UINT64_C(1) << (of)->index)
 
 static struct kvs_metric_ref *round_seconds, *crossings, *wakeups;
@@ -88,6 +91,28 @@ static struct kvs_task *list_take(struct task_list *list)
     return first;
 }
 
+/* Between two rounds. */
+static int is_resting(const struct thread *t, uint64_t now_ns)
+{
+    return now_ns > atomic_load_explicit(&t->turned_ns, memory_order_relaxed) + REST_NS;
+}
+
+int kvs__threads_are_saturated(void)
+{
+    uint64_t now_ns = uv_hrtime();
+
+    for (const struct thread *t = kvs__threads; t < kvs__threads + kvs__loop_count(); t++) {
+        uint64_t awake_ns = atomic_load_explicit(&t->awake_ns, memory_order_relaxed);
+        int rests =
+            atomic_load_explicit(&t->waiting, memory_order_relaxed) && is_resting(t, now_ns);
+
+        if (!rests && now_ns > awake_ns + SATURATED_NS) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* Charges the time so far to the loop that has run, and turns to another one, or to none. */
 static void turn_to(struct thread *t, struct loop *l)
 {
@@ -99,6 +124,9 @@ static void turn_to(struct thread *t, struct loop *l)
         atomic_store_explicit(&t->loop->busy_ns, ns + now - t->entered_ns, memory_order_relaxed);
     } else {
         t->round_ns = now;
+        if (t->has_waited && is_resting(t, now)) {
+            atomic_store_explicit(&t->awake_ns, now, memory_order_relaxed);
+        }
         /* While the thread works, posts need not wake it. */
         atomic_store_explicit(&t->waiting, 0, memory_order_relaxed);
     }
@@ -261,7 +289,8 @@ int kvs__round_finish(void)
     /* First announce the wait, then check for mail again. A post does the same in reverse. All four
      * operations are sequentially consistent, so at least one side sees the other. */
     atomic_store(&t->waiting, 1);
-    if (atomic_load(&t->mail) == 0 && t->newcomers.count == 0) {
+    t->has_waited = atomic_load(&t->mail) == 0 && t->newcomers.count == 0;
+    if (t->has_waited) {
         return 1;
     }
     atomic_store_explicit(&t->waiting, 0, memory_order_relaxed);

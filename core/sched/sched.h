@@ -36,6 +36,8 @@ void kvs__loop_run_on(uint32_t loop, void (*fn)(void *arg), void *arg); /* main 
 void kvs__loop_after(struct kvs_task *task);
 /* Milliseconds since the loop last completed a round, for the watchdog. Thread-safe. */
 uint64_t kvs__loop_silence_ms(uint32_t loop);
+/* Whether some thread has worked without a rest for a while. Thread-safe. */
+int kvs__threads_are_saturated(void);
 uint64_t kvs__loop_busy_ns(uint32_t loop); /* the duration of its callbacks; thread-safe */
 
 /* There are as many threads as loops, and loop i begins on thread i. Thread-safe. */

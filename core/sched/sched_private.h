@@ -66,6 +66,7 @@ struct thread { /* NOLINT(clang-analyzer-optin.performance.Padding) */
     pthread_t id;
     uint32_t index;
     int stopping;
+    int has_waited;    /* its last round has left no task */
     struct loop *loop; /* whose callback runs, or ran last in this round */
     struct task_list after;
     struct newcomers newcomers;
@@ -77,6 +78,7 @@ struct thread { /* NOLINT(clang-analyzer-optin.performance.Padding) */
     uint64_t round_ns;          /* start of the first callback of this round */
     uint64_t entered_ns;        /* when it turned to `loop` */
     _Atomic uint64_t turned_ns;
+    _Atomic uint64_t awake_ns; /* when it last had nothing to do */
 
     _Alignas(64) _Atomic uint64_t mail; /* loops that have tasks, or are arriving */
     atomic_int waiting;                 /* it waits, and nobody has woken it */

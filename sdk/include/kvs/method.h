@@ -398,7 +398,24 @@ struct kvs_request {
     /* Why the host has refused the caller, for the audit trail; or NULL. It may say more than the
      * caller should learn. */
     const char *reason;
+
+    /* Since ABI 1.11. Used by the host; see kvs_charge. */
+    void (*charge)(void *lane);
+    void *lane, *slot;
 };
+
+/* The `detail` of the 503 `busy` with which the host refuses a request that has waited in vain. */
+#define KVS_DETAIL_OVERLOADED "this server has more such requests than it can serve: try again"
+
+/* Has the rest of the running task counted as the cost of this request. The host lets costly kinds
+ * of requests wait before their handler, so that a crowd of them cannot stop the server. It sees
+ * the time of the handler by itself. Call this in each further task that may compute for long. */
+static inline void kvs_charge(const struct kvs_request *req)
+{
+    if (KVS_HAS(req, slot) && req->charge != NULL) {
+        req->charge(req->lane);
+    }
+}
 
 /* ---- Support library (statically linked) ----------------------------------------------------- */
 

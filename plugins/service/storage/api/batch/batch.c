@@ -14,11 +14,20 @@
 #include "kvs/levels.h"
 #include "transaction.h"
 
+static void on_later(struct kvs_task *task)
+{
+    struct batch_request *b = KVS_CONTAINER_OF(task, struct batch_request, later);
+
+    kvs_charge(b->req);
+    b->go_on(task);
+}
+
 void batch_later(struct batch_request *b, void (*run)(struct kvs_task *task))
 {
     const struct kvs_host *host = b->svc->host;
 
-    b->later.run = run;
+    b->go_on = run;
+    b->later.run = on_later;
     kvs_post(host, host->loop_current(host->ctx), &b->later);
 }
 
@@ -40,6 +49,7 @@ static void finish(struct gather *gathered)
     struct batch_request *b = KVS_CONTAINER_OF(gathered, struct batch_request, gather);
     uint32_t turned_back = 0;
 
+    kvs_charge(b->req);
     for (uint32_t i = 0; i < b->group_count; i++) {
         const struct group *g = b->groups[i];
 
@@ -248,6 +258,7 @@ static void loop_arrives(struct kvs_task *task)
     struct group *g = l->groups, *next;
     uint32_t work = BATCH_SLICE_WORK;
 
+    kvs_charge(l->b->req);
     for (; g != NULL; g = next) {
         next = g->next; /* read this now: after this group, another loop may free it */
         l->groups = g;

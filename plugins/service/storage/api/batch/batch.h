@@ -127,12 +127,13 @@ struct batch_request {
     struct kvs_task claim_task;
     uint32_t home;
     struct gather gather;
-    struct kvs_task later;   /* used by batch_later */
-    struct reading *reading; /* state of the parser */
-    struct kvs_buf out;      /* the response */
-    uint32_t rendered;       /* number of results written to `out` */
-    uint32_t attached;       /* number of operations whose values follow these, in the lean form */
-    uint64_t values_bytes;   /* of all the values that the results announce */
+    void (*go_on)(struct kvs_task *later); /* see batch_later */
+    struct kvs_task later;                 /* used by batch_later */
+    struct reading *reading;               /* state of the parser */
+    struct kvs_buf out;                    /* the response */
+    uint32_t rendered;                     /* number of results written to `out` */
+    uint32_t attached;     /* number of operations whose values follow these, in the lean form */
+    uint64_t values_bytes; /* of all the values that the results announce */
 };
 
 /* Allocates memory for the operations, if the server has room for it. A transport may have made

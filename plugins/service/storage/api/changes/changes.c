@@ -275,6 +275,7 @@ static void visited(struct kvs_task *task)
     struct feed *f = KVS_CONTAINER_OF(task, struct feed, visited);
     int turns = copy_turns(f);
 
+    kvs_charge(f->req);
     live_sift(f);
     if (turns && f->phase == FEED_LOOK && feed_fault(f) == FEED_OK &&
         (!is_page_full(f) || needs_placing(f))) {

@@ -476,6 +476,7 @@ static void unit_leave(struct feed_share *sh)
  * all partitions were read in a single round of the loop and none had changes. */
 static void share_run(struct feed_share *sh)
 {
+    kvs_charge(sh->feed->req);
     while (sh->done < sh->count && !is_full(sh)) {
         struct feed_part *d = sh->parts[(sh->first + sh->done) % sh->count];
         uint64_t before = d->at.offset + d->steps;

@@ -138,6 +138,7 @@ static void answer_list(struct gather *g)
     struct list *l = KVS_CONTAINER_OF(g, struct list, gather);
     struct page page;
 
+    kvs_charge(l->req);
     if (answer_failure(l)) {
         return;
     }
@@ -167,6 +168,7 @@ static void answer_list(struct gather *g)
 
 static void share_read(struct share *sh)
 {
+    kvs_charge(sh->list->req);
     if (sh->held[0] == '\0' && share_run(sh)) {
         kvs_post(sh->list->svc->host, sh->loop, &sh->task);
     } else {
