@@ -286,13 +286,25 @@ static void attempt_run(struct coordinator *c)
 
 static void reserve_send(struct party *party);
 
+/* Its caller has left. Nobody would use a reservation, or end it, and others wait for the items. */
+static void turn_pass(struct party *party)
+{
+    struct coordinator *c = party->c;
+    uint32_t flags = has_level(c, KVS_LEVEL_PRECEDENCE) ? STEP_IS_GIVEN_UP : 0;
+
+    trouble_note(c, TROUBLE_COLLISION);
+    party->may_hold = 0;
+    message_tell(c->route.svc,
+                 &(struct step_head){STEP_ABORT, party->to, 0, c->reservation, 0, flags});
+}
+
 static void on_reserved(struct message *m, int rc)
 {
     struct party *party = (struct party *)m;
     struct coordinator *c = party->c;
 
-    if (party_answered(party, STEP_RESERVE, rc) && c->keep_ms != 0 && kvs_canceled(c->route.req)) {
-        trouble_note(c, TROUBLE_COLLISION); /* nobody would use the reservation, or end it */
+    if (party_answered(party, STEP_RESERVE, rc) && kvs_canceled(c->route.req)) {
+        turn_pass(party);
     }
     if (c->attempt.trouble != TROUBLE_NONE) {
         if (c->only_reads) {

@@ -26,6 +26,7 @@ static struct partition *home_enter(struct coordinator *c, const struct table **
 {
     struct partition *p = home_find(c, ret_t);
 
+    kvs_charge(c->route.req);
     if (p == NULL || partition_role(p) != PARTITION_LEADER || partition_is_frozen(p)) {
         c->attempt.trouble = TROUBLE_STALE; /* even a failure may be that of a retry */
         attempt_fail(c);

@@ -239,6 +239,9 @@ static void step_read(struct step *st, const struct table *t, struct partition *
     struct execution x;
     int rc;
 
+    if (st->head.reservation != 0 && st->head.keep_ms == 0) {
+        partition_release_expect(p, st->head.reservation);
+    }
     if (!route_has_turn(r, &st->wait,
                         partition_await_read(p, &st->wait, st->ops, st->count, &r->req->task))) {
         return;
@@ -301,6 +304,9 @@ static void step_apply(struct step *st, struct partition *p)
 
 static void step_abort(struct step *st, struct partition *p)
 {
+    if ((st->head.flags & STEP_IS_GIVEN_UP) != 0) {
+        partition_given_up(p);
+    }
     partition_release(p, st->head.attempt, 0);
     partition_release(p, st->head.reservation, 0);
     (void)partition_abort(p, st->head.attempt); /* otherwise the partition asks the home */

@@ -309,6 +309,7 @@ int party_answered(struct party *party, enum step_kind kind, int rc)
     int reply = reply_open(&party->message, rc, &in);
     struct failure failure;
 
+    kvs_charge(c->route.req);
     if (reply == REPLY_DONE) {
         done_take(party, kind, &in);
     } else if (reply == REPLY_FAILED) {

@@ -56,7 +56,8 @@ enum step_kind {
 #define STEP_HAS_PRECEDENCE 0x80u /* T18 */
 #define STEP_IS_NARROW      0x40u /* its transaction has few partitions */
 #define STEP_TELLS_SINCE    0x20u /* T11: the results of its gets have positions */
-#define STEP_FLAGS          0xe0u
+#define STEP_IS_GIVEN_UP    0x10u /* T10: it aborts because its caller has left */
+#define STEP_FLAGS          0xf0u
 
 enum reply {
     REPLY_DONE,

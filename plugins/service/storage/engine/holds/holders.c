@@ -67,6 +67,7 @@ static struct holds *holds_get(struct partition *p)
     if (t == NULL || p->holds != NULL) {
         return t;
     }
+    t->number = t->front_number = UINT64_MAX / 2;
     TAILQ_INIT(&t->notes);
     TAILQ_INIT(&t->claims);
     buckets_resize(p, t, BUCKETS_MIN);
@@ -170,6 +171,15 @@ struct holder *holder_new(struct partition *p, enum holder_kind kind, uint64_t o
     TAILQ_INSERT_TAIL(list_of(t, h), h, link);
     t->counts[kind]++;
     return h;
+}
+
+void holder_put_first(struct partition *p, struct holder *h)
+{
+    h->number = --p->holds->front_number;
+    for (struct hold *hold = h->holds; hold < h->holds + h->count; hold++) {
+        TAILQ_REMOVE(bucket_of(p->holds, hold->word), hold, link);
+        TAILQ_INSERT_HEAD(bucket_of(p->holds, hold->word), hold, link);
+    }
 }
 
 void holder_unlink(struct partition *p, struct holder *h)

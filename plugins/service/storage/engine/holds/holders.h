@@ -29,12 +29,13 @@ enum holder_kind {
     HOLDER_READER,      /* it waits for an intent of the attempt that is its owner */
     HOLDER_BARRIER,     /* T8: a procedure waits */
     HOLDER_OBSERVER,    /* T9: a read that is not verified yet */
+    HOLDER_RELEASE, /* it has found nothing, so it may have overtaken the request that reserves */
     HOLDER_KINDS,
 };
 
 /* An entry of the hash table: an item, or the id of its holder. */
 struct hold {
-    TAILQ_ENTRY(hold) link; /* those with one hash are in the order of their arrival */
+    TAILQ_ENTRY(hold) link; /* those with one hash are in the order of their numbers */
     struct holder *holder;
     uint64_t word;
 };
@@ -61,7 +62,9 @@ TAILQ_HEAD(holder_list, holder);
 
 struct holds {
     struct hold_list *buckets; /* [bucket_count], a power of two */
-    uint64_t bucket_count, hold_count, number;
+    uint64_t bucket_count, hold_count;
+    uint64_t number, front_number; /* of the holder that is last in the order, and the first */
+    uint32_t impatience;           /* rises with each wait that is given up; falls with each turn */
     struct holder_list notes, claims; /* the oldest first */
     uint32_t counts[HOLDER_KINDS];
 };
@@ -74,6 +77,8 @@ void holds_put(struct kvs_buf *b, const struct write_op *ops, uint32_t count);
 /* Returns NULL if out of memory. */
 struct holder *holder_new(struct partition *p, enum holder_kind kind, uint64_t owner,
                           struct kvs_slice holds);
+/* Moves it before all others in the order. */
+void holder_put_first(struct partition *p, struct holder *h);
 void holder_free(struct partition *p, struct holder *h);
 /* The two halves of holder_free. */
 void holder_unlink(struct partition *p, struct holder *h);

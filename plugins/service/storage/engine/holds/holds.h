@@ -69,6 +69,12 @@ int partition_is_free(struct partition *p, uint64_t owner, const struct write_op
  * waiting. Also ends the open attempt or the read that has this id. */
 void partition_release(struct partition *p, uint64_t owner, uint64_t keep_ms);
 
+/* Precedes the release by a client. If the owner has nothing, its request to reserve may still be
+ * on its way, and is refused when it arrives. */
+void partition_release_expect(struct partition *p, uint64_t owner);
+/* A transaction has got its turn after its caller had given up. */
+void partition_given_up(struct partition *p);
+
 /* Called periodically. Ends the reservations and waits that are over. */
 void partition_holds_upkeep(struct partition *p);
 

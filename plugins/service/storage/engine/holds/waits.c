@@ -4,8 +4,18 @@
  *
  * A writer waits for all its items at once, behind those who came earlier. So within a partition,
  * nobody waits in a circle, and nobody starves. Its turn is a reservation, which lasts until its
- * task has run. A reader waits only for intents that are older than itself, so it needs no turn. */
+ * task has run. A reader waits only for intents that are older than itself, so it needs no turn.
+ *
+ * There is one exception to the order. If callers give up before their turn, the others in a long
+ * queue are about to do so, too, and every turn would be wasted. While that lasts, a transaction
+ * that arrives goes first. */
 #include "holds/holders.h"
+
+#define QUEUE_MAX   2048u /* writers of one item; each one walks past the others */
+#define STANDING_MS 200u  /* a younger queue is always served in its order */
+/* A wait that is given up outweighs so many turns, and four of them change the order. */
+#define GIVEN_UP_WEIGHT 8u
+#define IMPATIENT       (4u * GIVEN_UP_WEIGHT)
 
 static void task_post(const struct partition *p, struct holder *h)
 {
@@ -156,6 +166,7 @@ static int turn_give(struct partition *p, struct holder *h)
     if (h->kind != HOLDER_WRITER || !is_next(p, h)) {
         return 0;
     }
+    p->holds->impatience -= p->holds->impatience > 0;
     p->holds->counts[HOLDER_WRITER]--;
     p->holds->counts[HOLDER_RESERVATION]++;
     h->kind = HOLDER_RESERVATION;
@@ -229,6 +240,26 @@ void holder_end(struct partition *p, struct holder *h)
     holder_discard(p, h);
 }
 
+void partition_given_up(struct partition *p)
+{
+    if (p->holds != NULL && p->holds->impatience < 2 * IMPATIENT) {
+        p->holds->impatience += GIVEN_UP_WEIGHT;
+    }
+}
+
+void partition_release_expect(struct partition *p, uint64_t owner)
+{
+    struct holder *h;
+
+    if (hold_first(p, owner) != NULL) {
+        return;
+    }
+    h = holder_new(p, HOLDER_RELEASE, owner, kvs_slice(NULL, 0));
+    if (h != NULL) {
+        h->due_ns = h->since_ns + HOLD_WAIT_MS * NS_PER_MS;
+    }
+}
+
 void partition_release(struct partition *p, uint64_t owner, uint64_t keep_ms)
 {
     struct hold *next = owner == 0 ? NULL : hold_first(p, owner);
@@ -241,10 +272,12 @@ void partition_release(struct partition *p, uint64_t owner, uint64_t keep_ms)
         next = hold_next(next);
         if (stops_waiting) {
             h->wait->is_released = 1;
+            partition_given_up(p);
         }
         if (is_own && h->kind == HOLDER_RESERVATION && keep_ms != 0) {
             h->due_ns = kvs_mono_ns(p->host) + keep_ms * NS_PER_MS;
-        } else if (is_own && h->kind > HOLDER_DECISION && (h->task == NULL || stops_waiting)) {
+        } else if (is_own && h->kind > HOLDER_DECISION && h->kind != HOLDER_RELEASE &&
+                   (h->task == NULL || stops_waiting)) {
             holder_end(p, h);
             next = hold_first(p, owner);
         }
@@ -364,6 +397,54 @@ enum hold_turn partition_await_write(struct partition *p, struct hold_wait *w,
     return turn;
 }
 
+/* The longest and the oldest queue among some items. */
+struct queue {
+    uint32_t length;
+    uint64_t since_ns;
+};
+
+static struct queue queue_of(const struct partition *p, struct kvs_slice holds)
+{
+    struct queue q = {0, UINT64_MAX};
+
+    for (size_t at = 0; at + sizeof(uint64_t) <= holds.len; at += sizeof(uint64_t)) {
+        uint32_t length = 0;
+
+        for (const struct hold *h = hold_first(p, kvs_get_u64(holds.ptr + at)); h != NULL;
+             h = hold_next(h)) {
+            if (h->holder->kind == HOLDER_WRITER) {
+                length++;
+                q.since_ns = h->holder->since_ns < q.since_ns ? h->holder->since_ns : q.since_ns;
+            }
+        }
+        q.length = length > q.length ? length : q.length;
+    }
+    return q;
+}
+
+static enum hold_turn queue_join(struct partition *p, struct hold_wait *w,
+                                 const struct holder *obstacle, const struct holder *like,
+                                 struct kvs_slice holds)
+{
+    const struct queue q = queue_of(p, holds);
+    int goes_first = p->holds->impatience >= IMPATIENT && q.length > 0 &&
+                     kvs_mono_ns(p->host) - q.since_ns > STANDING_MS * NS_PER_MS;
+    enum hold_turn turn;
+    struct holder *h;
+
+    if (q.length >= QUEUE_MAX + (goes_first ? QUEUE_MAX : 0)) {
+        return turn_missed(p, w, obstacle);
+    }
+    turn = turn_later(p, w, obstacle, like, holds);
+    if (turn == TURN_LATER && goes_first) {
+        h = TAILQ_LAST(&p->holds->claims, holder_list);
+        KVS_ASSERT(p->host, h->wait == w);
+        holder_put_first(p, h);
+        writer_look(p, h);
+    }
+    return turn;
+}
+
 enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint64_t owner,
                                  struct kvs_slice holds, struct kvs_task *task)
 {
@@ -373,12 +454,17 @@ enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint6
     if (!takes_writes(p) || p->closing) {
         return turn_now(p, w);
     }
+    h = holder_find(p, HOLDER_RELEASE, owner);
+    if (h != NULL) {
+        holder_free(p, h);
+        w->is_released = 1;
+    }
     if (w->is_released) {
         return TURN_MISSED;
     }
     obstacle = obstacle_of(p, &(struct wish){owner, UINT64_MAX, 0}, holds);
     if (obstacle != NULL) {
-        return turn_later(p, w, obstacle,
+        return queue_join(p, w, obstacle,
                           &(struct holder){.kind = HOLDER_WRITER, .owner = owner, .task = task},
                           holds);
     }
