@@ -224,15 +224,20 @@ static int wait_for_map(struct call *call, uint64_t now)
     return 1;
 }
 
-/* Lets follow_check abandon this attempt, if it is safe to repeat and goes to one partition. */
+/* Lets follow_check abandon this attempt, if it is safe to repeat, and is a long poll or goes to one
+ * partition. */
 static void watch_leader(struct call *call, uint64_t now)
 {
     struct kvs_client *c = call->client;
 
     call->overdue_ms = UINT64_MAX;
     call->map_version_chosen = c->map.version;
-    if (call->partition_key.ptr == NULL || call->server != NULL || call->poll != NULL ||
-        (call->retry.write && !call->retry.keyed) || c->map.server_count < 2) {
+    call->fencings_chosen = c->map.fencings;
+    if (call->partition_key.ptr == NULL && call->poll == NULL) {
+        return;
+    }
+    if (call->server != NULL || (call->retry.write && !call->retry.keyed) ||
+        c->map.server_count < 2) {
         return;
     }
     call->leader = (call->flags & CALL_DIRECT) != 0 ? call->asked : choose_leader(call);

@@ -302,6 +302,15 @@ void client_turn(struct kvs_client *c, int timeout_ms)
     }
 }
 
+void client_pause(struct kvs_client *c, uint64_t ms)
+{
+    uint64_t now = wire_now_ms(), until_ms = now + ms;
+
+    for (; now < until_ms; now = wire_now_ms()) {
+        client_turn(c, (int)(until_ms - now));
+    }
+}
+
 int kvs_client_fd(struct kvs_client *c)
 {
     process_check_fork(c);

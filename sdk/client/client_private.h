@@ -7,6 +7,7 @@
  *   lock.c update.c ranges.c        built from those: locks, read-modify-write, full pages and
  *   indexes.c                       counts, adding and dropping indexes
  *   commit.c transaction.c          transactions: lists of operations, and functions
+ *   moment.c                        which items belong to the moment that a function has read
  *   iter.c feed.c live.c            iterators; watches of many partitions; live queries
  *   where.c within.c                insert values into a filter, and a partition key into a table
  *   process.c                       forks and interruptions
@@ -49,7 +50,7 @@
 #define CLIENT_BAD_MS              1000u /* how long a server that did not respond is avoided */
 /* After this time without a response, the client watches the map for another leader. */
 #define CLIENT_OVERDUE_MS 700u
-/* Maximum duration of a long poll, so that a server that has died is noticed. */
+/* Maximum duration of a long poll, so that a lost connection is noticed. */
 #define CLIENT_WAIT_MS 30000u
 /* Older connections are not used: less than the idle_timeout of servers and of most NATs. */
 #define CLIENT_IDLE_MS_MAX 45000u
@@ -143,12 +144,13 @@ enum call_state {
 };
 
 enum call_flag {
-    CALL_ITEMS = 1,    /* goes to storage servers; other calls go to metadata servers */
-    CALL_KEYED = 2,    /* has an Idempotency-Key */
-    CALL_INTERNAL = 4, /* made by the client itself; see follow.c */
-    CALL_FRESH = 8,    /* needs a new connection; see wire.c */
-    CALL_DIRECT = 16,  /* only the leader may respond to this attempt */
-    CALL_ALONE = 32,   /* must not use a shared connection (link) */
+    CALL_ITEMS = 1,     /* goes to storage servers; other calls go to metadata servers */
+    CALL_KEYED = 2,     /* has an Idempotency-Key */
+    CALL_INTERNAL = 4,  /* made by the client itself; see follow.c */
+    CALL_FRESH = 8,     /* needs a new connection; see wire.c */
+    CALL_DIRECT = 16,   /* only the leader may respond to this attempt */
+    CALL_ALONE = 32,    /* must not use a shared connection (link) */
+    CALL_UNQUEUED = 64, /* of a function: it may hold items that others wait for; see queue.c */
 };
 
 /* Which addresses of a name an attempt uses. */
@@ -195,6 +197,7 @@ struct call {
     uint64_t overdue_ms;         /* UINT64_MAX if it must not be abandoned */
     const struct server *leader; /* of the partition, as far as known when it began; or NULL */
     uint64_t map_version_chosen; /* the version of the map at that time */
+    uint64_t fencings_chosen;    /* and its `fencings` */
     CURL *easy;
     uint64_t began_ns, try_due_ns;
     struct conn *conn;            /* the connection of plain.c that this attempt uses */
@@ -308,8 +311,8 @@ void queue_dismiss(struct server *s);   /* lets the waiting calls choose a serve
  * arrived or turns out to be unavailable. */
 void follow_want(struct kvs_client *c);
 void follow_ended(struct kvs_client *c, struct call *take_call);
-/* Watches the map while attempts are overdue, and abandons those for which it names another
- * leader. Must be called at follow.check_ms. */
+/* Watches the map while attempts are overdue, and abandons those that another server should get.
+ * Must be called at follow.check_ms. */
 void follow_check(struct kvs_client *c, uint64_t now_ms);
 /* When the next map must be requested, or UINT64_MAX. The client keeps asking if the program has an
  * on_map callback, or while calls that wanted a newer map are resting. */
@@ -521,6 +524,7 @@ struct kvs_client {
         int is_wanted;               /* by a call that may still be resting */
         uint64_t check_ms;           /* when follow_check is due; may be too early */
         const struct server *silent; /* the server of an overdue attempt */
+        uint64_t listen_ms;          /* when long polls may next ask for the map */
         uint64_t hurry_until_ms;     /* attempts were overdue recently, so requests are short */
         int is_hurried;              /* `call` is such a request */
     } follow;
@@ -536,6 +540,8 @@ uint32_t client_dice(struct kvs_client *c);
 void client_new_key(struct kvs_client *c, char key[40]);
 /* Does everything that is due. Waits for at most timeout_ms. */
 void client_turn(struct kvs_client *c, int timeout_ms);
+/* Lets this time pass, while other calls go on. */
+void client_pause(struct kvs_client *c, uint64_t ms);
 
 /* ---- process.c ------------------------------------------------------------------------------- */
 

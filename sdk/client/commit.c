@@ -5,6 +5,8 @@
 
 #include <jansson.h>
 
+#define HELD_MS_MAX 3000u /* how long servers let a request wait for its items */
+
 /* What a call needs when it ends. It is in the arena of its record. */
 struct sent {
     struct kvs_slice lines, only_reads;
@@ -158,12 +160,24 @@ static void make_request(struct call *call, const struct commit *m)
     call->done = on_done;
     call->arg = sent;
     call->read = read_results;
-    call->flags |= CALL_ITEMS;
+    call->flags |= CALL_ITEMS | (m->is_of_function ? CALL_UNQUEUED : 0);
+    call->is_shielded |= (int)m->is_shielded;
     call->verb = "POST";
     call->table = record_text(rec, kvs_slice_str(m->table));
     call->body = sent->lines;
     make_path(call, m);
     call_header(call, "Content-Type", "application/x-ndjson");
+    if (m->positions != NULL) {
+        call_header(call, "KVS-Positions", m->positions);
+    }
+    if (m->is_write && m->reservation != NULL) { /* a function waits when it reserves, not here */
+        call_header(call, "KVS-If-Busy", "fail");
+    }
+    if (m->reserves) { /* if the client gave up first, its turn would be wasted */
+        call->retry.deadline_ms += HELD_MS_MAX;
+        call->try_timeout_ms += HELD_MS_MAX;
+        call->final_problem = "held";
+    }
     if (m->is_write) {
         call_key(call, m->idempotency_key);
         call->retry.doubt = m->idempotency_key != NULL; /* the user may be repeating it */

@@ -20,8 +20,11 @@ struct commit {
     const char *idempotency_key; /* NULL: a new one */
     const char *reservation;     /* or NULL */
     uint32_t reserves;           /* its items stay reserved */
-    uint32_t
-        own_from; /* operations before this one are the client's, so errors do not count them */
+    const char *positions;       /* for the header KVS-Positions, or NULL */
+    uint32_t is_of_function;
+    uint32_t is_shielded; /* kvs_client_interrupt does not end it */
+    /* Operations before this one are the client's, so errors do not count them. */
+    uint32_t own_from;
     uint64_t timeout_ms;
 };
 
@@ -32,5 +35,16 @@ void commit_add(struct commit *m, const char *table, const struct kvs_op *op);
 void commit_append(struct commit *m, const struct commit *more);
 /* Sends it and waits. The result is never NULL. */
 struct kvs_result *commit_run(struct kvs_client *c, const struct commit *m);
+
+/* ---- moment.c -------------------------------------------------------------------------------- */
+
+struct json_t;
+
+/* Returns how far the logs were committed at the moment of a read with the positions "logs", or
+ * NULL if the response does not say. Free it with moment_free. */
+struct json_t *moment_of(const struct kvs_result *read);
+void moment_free(struct json_t *take_logs);
+/* Whether all items of a read with the positions "items" were the same at that moment. */
+int moment_has(const struct json_t *logs, const struct kvs_result *read);
 
 #endif

@@ -9,7 +9,8 @@
  * provides a map, calls continue without one, and storage servers forward the requests.
  *
  * While an attempt is overdue, its server may have vanished, and the source of the map with it. The
- * client then hurries: it sends short polls, and soon gives up on a silent source. */
+ * client then hurries: it sends short polls, and soon gives up on a silent source. A long poll is
+ * late by design, so it only makes the client send one such poll now and then. */
 #include <jansson.h>
 #include <stdio.h>
 
@@ -20,6 +21,8 @@
 #define ANSWER_MS         3000u /* for the response, unless the timeout of an attempt is shorter */
 #define PAUSE_MS          500u  /* pause if no server has responded */
 #define CHECK_MS          50u   /* how often overdue attempts are looked at */
+#define POLL_CHECK_MS     500u  /* how often long polls are looked at */
+#define LISTEN_MS         1000u /* how often a client with long polls asks for a newer map */
 #define HURRY_MS          1000u /* how long the client hurries after it has seen one */
 #define HURRIED_WAIT_MS   100u
 #define HURRIED_ANSWER_MS 500u
@@ -149,12 +152,24 @@ static int is_superseded(const struct call *call)
            leader != call->leader;
 }
 
-static void hurry(struct kvs_client *c, const struct server *silent, uint64_t now)
+/* Whether a long poll waits in vain; see "Failover" in protocol.md. */
+static int has_failed(const struct call *call)
+{
+    const struct server *s = call->asked;
+    int may_be_fenced = s->is_fenced || s->id[0] == '\0';
+
+    if (s->failed_ms > call->began_ns / CLIENT_NS_PER_MS && s->bad_until_ms != 0) {
+        return 1;
+    }
+    return may_be_fenced && call->client->map.fencings != call->fencings_chosen;
+}
+
+static void hurry(struct kvs_client *c, const struct server *silent, uint64_t until_ms)
 {
     struct follow *f = &c->follow;
 
     f->silent = silent;
-    f->hurry_until_ms = now + HURRY_MS;
+    f->hurry_until_ms = until_ms;
     if (f->call != NULL && !f->is_hurried) {
         wire_cancel(f->call);
         call_unlink(f->call);
@@ -167,6 +182,7 @@ static void hurry(struct kvs_client *c, const struct server *silent, uint64_t no
 void follow_check(struct kvs_client *c, uint64_t now)
 {
     const struct server *silent = NULL;
+    int is_listening = 0;
 
     if (now < c->follow.check_ms) {
         return;
@@ -176,19 +192,28 @@ void follow_check(struct kvs_client *c, uint64_t now)
         uint64_t due_ms = call->overdue_ms;
 
         next = call->next;
-        if (due_ms <= now && is_superseded(call)) {
+        if (due_ms <= now && (is_superseded(call) || (call->poll != NULL && has_failed(call)))) {
             call_choose_again(call);
             next = c->flying; /* start again, because on_try may have changed the list */
             continue;
         }
-        if (due_ms <= now) {
+        if (due_ms <= now && call->poll != NULL) {
+            is_listening = 1;
+            due_ms = now + POLL_CHECK_MS;
+        } else if (due_ms <= now) {
             silent = call->asked;
             due_ms = now + CHECK_MS;
         }
         c->follow.check_ms = due_ms < c->follow.check_ms ? due_ms : c->follow.check_ms;
     }
-    if (silent != NULL && c->map.version != 0) {
-        hurry(c, silent, now);
+    if (c->map.version == 0) {
+        return;
+    }
+    if (silent != NULL) {
+        hurry(c, silent, now + HURRY_MS);
+    } else if (is_listening && now >= c->follow.listen_ms) {
+        c->follow.listen_ms = now + LISTEN_MS;
+        hurry(c, NULL, now + CHECK_MS); /* for one request */
     }
 }
 

@@ -126,8 +126,7 @@ static struct kvs_result *wait_until_built(struct kvs_client *c, const char *tab
 
     for (;;) {
         struct kvs_result *r = probe(c, table, name);
-        uint64_t now = wire_now_ms(), until_ms = now + pause_ms;
-        int is_new = strcmp(r->problem, "index_not_found") == 0 && now < known_by_ms;
+        int is_new = strcmp(r->problem, "index_not_found") == 0 && wire_now_ms() < known_by_ms;
 
         if (r->code == 0) {
             kvs_result_free(r);
@@ -137,9 +136,7 @@ static struct kvs_result *wait_until_built(struct kvs_client *c, const char *tab
             return r;
         }
         kvs_result_free(r);
-        for (; now < until_ms; now = wire_now_ms()) {
-            client_turn(c, (int)(until_ms - now));
-        }
+        client_pause(c, pause_ms);
         pause_ms = pause_ms * 2 < PAUSE_MS_MAX ? pause_ms * 2 : PAUSE_MS_MAX;
     }
 }

@@ -227,6 +227,7 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
     from = is_one_process(root) ? from : NULL;
     for (uint32_t i = 0; i < m->server_count; i++) {
         m->servers[i]->id[0] = '\0';
+        m->servers[i]->was_fenced = m->servers[i]->is_fenced;
         m->servers[i]->is_fenced = 0;
         m->servers[i]->kinds &= ~(uint32_t)SERVER_STORAGE;
     }
@@ -241,6 +242,7 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
             if (s != NULL) {
                 s->kinds |= LISTS[k].kind;
                 s->is_fenced |= strcmp(text_of(o, "state"), "fenced") == 0;
+                m->fencings += s->is_fenced && !s->was_fenced;
                 read_grpc_port(s, json_object_get(o, "endpoints"));
                 (void)snprintf(s->id, sizeof s->id, "%s", text_of(o, "id"));
             }

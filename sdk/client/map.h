@@ -30,6 +30,7 @@ struct server {
     uint32_t is_given;      /* the program has named it as an endpoint */
     uint32_t has_responded;
     uint32_t is_fenced;         /* according to the map, so it leads nothing */
+    uint32_t was_fenced;        /* according to the previous map */
     uint64_t failed_ms;         /* when it last failed to respond */
     uint64_t silent_ms;         /* when a request to it last timed out after it was sent */
     uint64_t no_items_until_ms; /* it has responded that it stores no items */
@@ -57,7 +58,8 @@ struct table {
 };
 
 struct map {
-    uint64_t version; /* 0: there is no map yet */
+    uint64_t version;  /* 0: there is no map yet */
+    uint64_t fencings; /* how often a map has declared another server as failed */
     char cluster_id[64];
     struct server **servers;
     uint32_t server_count, table_count;

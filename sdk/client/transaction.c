@@ -5,12 +5,15 @@
 #include "commit.h"
 
 /* Those of earlier runs and of this one. A transaction has at most half as many. */
-#define ENTRIES_MAX 2000u
+#define ENTRIES_MAX       2000u
+#define CHECKED_ITEMS_MAX 15u /* up to this many known items, a read simply checks them all */
+#define HELD_PAUSE_MS     20u /* in case a server refuses to let a function wait */
 
 /* What the function's own writes have made of an item. */
 enum own { OWN_NOTHING, OWN_KNOWN, OWN_COMPUTED };
 
 enum mark {
+    MARK_NONE = 0,
     MARK_ANY = 1,      /* all entries have it */
     MARK_KNOWN = 2,    /* `item` was read; all such items are of one moment */
     MARK_USED = 4,     /* the function has seen `item` */
@@ -41,8 +44,9 @@ struct kvs_tx {
     struct record *memory; /* has its own items, and as parts the results of its reads */
     struct commit writes;
     struct kvs_result *error; /* the first failure, or NULL */
-    int has_conflict;
-    char reservation[40]; /* "" if nothing was reserved */
+    int has_conflict;         /* an item that it needs has changed or is held */
+    struct json_t *logs;      /* how far they were committed at the moment of its reads; or NULL */
+    char reservation[40];
 };
 
 /* ---- entries --------------------------------------------------------------------------------- */
@@ -132,19 +136,46 @@ static void add_marked(const struct kvs_tx *tx, struct commit *m, enum mark mark
     }
 }
 
-/* Sends only checks, and returns the result. `reservation` may be NULL. */
-static struct kvs_result *check_marked(const struct kvs_tx *tx, enum mark mark,
-                                       const char *reservation, uint64_t timeout_ms)
+static void unmark(struct kvs_tx *tx, enum mark mark)
 {
-    struct kvs_result *r;
+    for (struct entry *e = tx->entries; e != NULL; e = e->next) {
+        e->marks &= ~(uint32_t)mark;
+    }
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+/* Begins a request with a get or check for each entry that has this mark. */
+static void request_init(const struct kvs_tx *tx, struct commit *m, enum mark mark, uint32_t kind)
+{
+    commit_init(m, tx->timeout_ms);
+    m->is_of_function = 1;
+    add_marked(tx, m, mark, kind);
+}
+
+static struct kvs_result *request_run(const struct kvs_tx *tx, struct commit *take_m)
+{
+    struct kvs_result *r = commit_run(tx->client, take_m);
+
+    commit_fini(take_m);
+    return r;
+}
+
+/* Ends what is left of the reservation. If this fails, it ends by itself. */
+static void release(struct kvs_tx *tx)
+{
     struct commit m;
 
-    commit_init(&m, timeout_ms);
-    add_marked(tx, &m, mark, KVS_OP_CHECK);
-    m.reservation = reservation;
-    r = commit_run(tx->client, &m);
-    commit_fini(&m);
-    return r;
+    request_init(tx, &m, MARK_RESERVED, KVS_OP_CHECK);
+    if (m.table == NULL) {
+        commit_fini(&m);
+        return;
+    }
+    m.timeout_ms = tx->timeout_ms < COMMIT_RESERVE_MS ? tx->timeout_ms : COMMIT_RESERVE_MS;
+    m.reservation = tx->reservation;
+    m.is_shielded = 1;
+    kvs_result_free(request_run(tx, &m));
+    unmark(tx, MARK_RESERVED);
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -177,22 +208,25 @@ static struct kvs_result *get_all(struct kvs_tx *tx)
     struct kvs_result *r;
     struct commit m;
 
-    commit_init(&m, tx->timeout_ms);
-    add_marked(tx, &m, MARK_ANY, KVS_OP_GET);
-    if (tx->may_reserve) {
-        client_new_key(tx->client, tx->reservation);
-        m.reservation = tx->reservation;
-        m.reserves = 1;
+    request_init(tx, &m, MARK_ANY, KVS_OP_GET);
+    if (!tx->may_reserve) {
+        return request_run(tx, &m);
     }
-    r = commit_run(tx->client, &m);
-    commit_fini(&m);
-    if (r->code != 0 || !tx->may_reserve) {
-        tx->reservation[0] = '\0';
+    m.reservation = tx->reservation;
+    m.reserves = 1;
+    r = request_run(tx, &m);
+    if (r->status == 403 || r->status == 404 || r->status == 413 ||
+        strcmp(r->problem, "held") == 0) {
+        return r;
+    }
+    /* Also after other errors: a request that was given up must leave the queue. */
+    for (struct entry *e = tx->entries; e != NULL; e = e->next) {
+        e->marks |= MARK_RESERVED;
     }
     return r;
 }
 
-/* Reads the items of earlier runs. */
+/* Reads and reserves the items of earlier runs. */
 static void read_ahead(struct kvs_tx *tx)
 {
     struct kvs_result *r = get_all(tx);
@@ -204,33 +238,68 @@ static void read_ahead(struct kvs_tx *tx)
     }
     if (r->code == 0) {
         (void)learn(tx, MARK_ANY, r, 0); /* an item that is needed is asked for again */
-    } else if (r->status == 413 || r->status == 404) {
+        return;
+    }
+    if (r->status == 413 || r->status == 404) {
         kvs_result_free(r); /* the function may no longer need all of them */
         tx->entries = NULL;
         tx->last = &tx->entries;
         tx->entry_count = 0;
-    } else {
-        (void)fail(tx, r);
+        return;
     }
-    for (struct entry *e = tx->entries; e != NULL && tx->reservation[0] != '\0'; e = e->next) {
-        e->marks |= MARK_RESERVED;
+    if (tx->may_reserve && strcmp(r->problem, "held") == 0) {
+        tx->has_conflict = 1;
+        client_pause(tx->client, HELD_PAUSE_MS);
     }
+    (void)fail(tx, r);
 }
 
-/* Gets the wanted items, and checks all that were read before. */
+/* Gets the wanted items. Returns NULL unless they were the same at the moment of this run, or the
+ * request has failed. */
+static struct kvs_result *read_unchanged(const struct kvs_tx *tx)
+{
+    struct kvs_result *r;
+    struct commit m;
+
+    if (tx->logs == NULL) {
+        return NULL;
+    }
+    request_init(tx, &m, MARK_WANTED, KVS_OP_GET);
+    m.positions = "items";
+    r = request_run(tx, &m);
+    if (r->code != 0 || moment_has(tx->logs, r)) {
+        return r;
+    }
+    kvs_result_free(r);
+    return NULL;
+}
+
+/* Checks all known items, and gets the wanted ones. That moves the moment of this run. */
+static struct kvs_result *read_checking(struct kvs_tx *tx, size_t *ret_check_count)
+{
+    struct kvs_result *r;
+    struct commit m;
+
+    request_init(tx, &m, MARK_KNOWN, KVS_OP_CHECK);
+    *ret_check_count = m.only_reads.len;
+    m.positions = *ret_check_count > CHECKED_ITEMS_MAX ? "logs" : NULL;
+    add_marked(tx, &m, MARK_WANTED, KVS_OP_GET);
+    r = request_run(tx, &m);
+    moment_free(tx->logs);
+    tx->logs = r->code == 0 && *ret_check_count > CHECKED_ITEMS_MAX ? moment_of(r) : NULL;
+    return r;
+}
+
+/* Makes the wanted items known. */
 static int fetch(struct kvs_tx *tx)
 {
     const struct kvs_result *bad;
-    struct kvs_result *r;
-    struct commit m;
-    size_t check_count;
+    struct kvs_result *r = read_unchanged(tx);
+    size_t check_count = 0;
 
-    commit_init(&m, tx->timeout_ms);
-    add_marked(tx, &m, MARK_KNOWN, KVS_OP_CHECK);
-    check_count = m.only_reads.len;
-    add_marked(tx, &m, MARK_WANTED, KVS_OP_GET);
-    r = commit_run(tx->client, &m);
-    commit_fini(&m);
+    if (r == NULL) {
+        r = read_checking(tx, &check_count);
+    }
     if (r->code == KVS_EPRECONDITION) {
         kvs_result_free(r);
         tx->has_conflict = 1;
@@ -367,6 +436,7 @@ static struct kvs_result *judge(struct kvs_tx *tx, struct kvs_result *take_error
                                 uint32_t check_count)
 {
     struct kvs_result *checked;
+    struct commit m;
 
     if (!take_error->has_operation || take_error->fate == KVS_FATE_UNKNOWN) {
         return take_error;
@@ -378,7 +448,8 @@ static struct kvs_result *judge(struct kvs_tx *tx, struct kvs_result *take_error
     }
     take_error->operation -= check_count;
     /* Of several failures, a server reports any one. */
-    checked = check_marked(tx, MARK_USED, NULL, tx->timeout_ms);
+    request_init(tx, &m, MARK_USED, KVS_OP_CHECK);
+    checked = request_run(tx, &m);
     if (checked->code == 0) {
         kvs_result_free(checked);
         return take_error;
@@ -393,15 +464,16 @@ static struct kvs_result *commit(struct kvs_tx *tx)
     struct kvs_result *r;
     struct commit m;
 
-    commit_init(&m, tx->timeout_ms);
-    if (tx->writes.table != NULL) { /* otherwise the last read has checked all others */
-        add_marked(tx, &m, MARK_USED, KVS_OP_CHECK);
-        m.own_from = (uint32_t)m.only_reads.len;
-        commit_append(&m, &tx->writes);
+    /* Without writes, its reads are enough, so the request stays empty. */
+    request_init(tx, &m, tx->writes.table == NULL ? MARK_NONE : MARK_USED, KVS_OP_CHECK);
+    m.own_from = (uint32_t)m.only_reads.len;
+    commit_append(&m, &tx->writes);
+    if (m.own_from > 0) {
+        m.reservation = tx->reservation;
+    } else {
+        release(tx); /* under a reservation, a collision would fail the function's own check */
     }
-    m.reservation = tx->reservation[0] == '\0' ? NULL : tx->reservation;
-    r = commit_run(tx->client, &m);
-    commit_fini(&m);
+    r = request_run(tx, &m);
     if (r == record_no_memory()) {
         return r;
     }
@@ -413,7 +485,7 @@ static struct kvs_result *commit(struct kvs_tx *tx)
     r->problem = r->detail = "";
     r->results = NULL;
     r->result_count = 0;
-    for (struct entry *e = tx->entries; e != NULL && m.table != NULL; e = e->next) {
+    for (struct entry *e = tx->entries; e != NULL; e = e->next) {
         if ((e->marks & (MARK_USED | MARK_WRITTEN)) != 0) {
             e->marks &= ~(uint32_t)MARK_RESERVED;
         }
@@ -421,14 +493,9 @@ static struct kvs_result *commit(struct kvs_tx *tx)
     return r;
 }
 
-/* Releases what is left of the reservation. If that fails, it ends by itself. */
 static void run_end(struct kvs_tx *tx)
 {
-    if (tx->reservation[0] != '\0') {
-        uint64_t ms = tx->timeout_ms < COMMIT_RESERVE_MS ? tx->timeout_ms : COMMIT_RESERVE_MS;
-
-        kvs_result_free(check_marked(tx, MARK_RESERVED, tx->reservation, ms));
-    }
+    release(tx);
     for (struct entry *e = tx->entries; e != NULL; e = e->next) {
         e->marks = MARK_ANY;
         e->own = OWN_NOTHING;
@@ -436,7 +503,8 @@ static void run_end(struct kvs_tx *tx)
     }
     commit_fini(&tx->writes);
     kvs_result_free(&tx->memory->r);
-    tx->reservation[0] = '\0';
+    moment_free(tx->logs);
+    tx->logs = NULL;
     tx->error = NULL;
 }
 
@@ -451,6 +519,8 @@ static struct kvs_result *run_once(struct kvs_tx *tx, kvs_transaction_fn functio
         return record_no_memory();
     }
     commit_init(&tx->writes, 0);
+    process_check_fork(tx->client); /* a child must not use the keys of its parent */
+    client_new_key(tx->client, tx->reservation);
     if (tx->entries != NULL) {
         read_ahead(tx);
     }
@@ -487,10 +557,11 @@ int kvs_transaction_run(struct kvs_client *c, kvs_transaction_fn function, void 
     }
     if (tx.has_conflict) {
         kvs_result_free(r);
-        r = result_refusal(KVS_ECONFLICT, "conflict",
-                           "others kept changing the items of the transaction until the timeout. "
-                           "A function is protected from them for 2 s, if it uses the same items "
-                           "in each run");
+        r = result_refusal(
+            KVS_ECONFLICT, "conflict",
+            "others kept changing or holding the items of the transaction until the timeout. "
+            "A function is protected from them for 2 s, if it uses the same items "
+            "in each run");
     }
     kvs_arena_fini(&tx.arena);
     rc = r->code;

@@ -14,6 +14,7 @@ import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.net.InetAddress;
 import java.net.ServerSocket;
+import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -324,6 +325,21 @@ final class TestJava {
         check(watch.next().transaction(), group);
     }
 
+    private static void aFunctionMustWaitForItsThreads() throws IOException {
+        try (ServerSocket silent = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
+                Client client = Client.connect("127.0.0.1:" + silent.getLocalPort())) {
+            Table table = client.table("t");
+            checkThrows(Reason.INVALID_REQUEST, () -> client.transaction(tx -> {
+                client.async(() -> tx.get(table, "stock"));
+                try (Socket request = silent.accept()) {
+                    return request.getPort();
+                } catch (IOException e) {
+                    throw new AssertionError(e);
+                }
+            }));
+        }
+    }
+
     public static void main(String[] args) throws Exception {
         everyAddressOfANameIsTried();
         Client client = Client.connect(System.getenv("KVS_URL"), timeout(Duration.ofMinutes(2)));
@@ -345,6 +361,7 @@ final class TestJava {
         concurrentUpdatesAllCount(client, table);
         anUpdateDoesNotRestoreADeletedItem(table);
         anInterruptEndsACall();
+        aFunctionMustWaitForItsThreads();
         anInterruptedThreadReleasesItsLock(table);
         client.close();
         checkThrows(Reason.INVALID_REQUEST, client::tables);

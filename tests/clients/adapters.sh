@@ -13,10 +13,11 @@ export PYTHONPATH=$source_dir/sdk/python PYTHONDONTWRITEBYTECODE=1
 # Sets `adapter`, and `suite` to options of suite.py. Returns 1 if something is not installed; `why` says what.
 adapter_of() { # NAME
     # Only the library for C makes idempotency keys for whole batches. It has no close(), and only it and Python can fork.
+    # Its adapter makes the calls of `together` in turn.
     suite=(--without 'keys of batches') why=''
     case $1 in
-        c) adapter=("$build_dir/tests/clients_adapter") suite=(--without close --without null) ;;
-        cxx) adapter=("$build_dir/tests/clients_adapter_cxx") suite=(--without close --without null) ;;
+        c) adapter=("$build_dir/tests/clients_adapter") suite=(--without close --without null --without concurrency) ;;
+        cxx) adapter=("$build_dir/tests/clients_adapter_cxx") suite=(--without close --without null --without concurrency) ;;
         python) adapter=(python3 "$here/adapter.py") ;;
         asyncio) adapter=(python3 "$here/adapter.py" --asyncio) ;;
         javascript) adapter=(node "$here/adapter.js") suite+=(--without fork) ;;

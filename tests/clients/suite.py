@@ -19,7 +19,7 @@ import tomllib
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
-from generated import lean, mixed
+from generated import lean, mixed, moments
 from servers import Json, Request, Servers
 
 TIMEOUT = 20000  # ms; for calls that should end earlier
@@ -192,7 +192,7 @@ async def main() -> bool:
     table = tomllib.loads((pathlib.Path(__file__).parent / name).read_text("utf-8"))
     seed = int(os.environ.get("KVS_SEED", 1))
     if not options.live:
-        table["situation"] += lean.situations(seed)
+        table["situation"] += [*lean.situations(seed), *moments.situations()]
     else:
         mix = seed, "null" not in options.without
         table["situation"] += [

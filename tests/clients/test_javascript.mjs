@@ -488,6 +488,60 @@ test('a function cannot lose a write or a condition', async () => {
   assert.deepEqual(again, [1]);
 });
 
+test('functions take turns, and one without a turn does not begin', async () => {
+  const begun = [];
+  let open;
+  const isOpen = new Promise((resolve) => (open = resolve));
+  const call = (number, options) =>
+    client.transaction(() => begun.push(number) && isOpen, options);
+  const numbers = Array.from({ length: 70 }, (_, number) => number);
+  const calls = Promise.all(numbers.map((n) => call(n, { timeout: '1h' })));
+  await table.put('tx-d', 1);
+  await assert.rejects(call('late', { timeout: '10ms' }), { code: 'busy' });
+  await assert.rejects(call('gone', { signal: AbortSignal.abort() }), {
+    code: 'interrupted',
+  });
+  assert.equal(begun.length, 64);
+  open();
+  await calls;
+  assert.deepEqual(begun, numbers);
+});
+
+test('an aborted function releases its items', async (t) => {
+  const controller = new AbortController();
+  const sent = t.mock.method(client.session.transport, 'exchange');
+  let runs = 0;
+  const work = async (tx) => {
+    await tx.get(table, 'tx-e');
+    if (++runs === 1) await table.put('tx-e', 1);
+    else controller.abort();
+    tx.put(table, 'tx-e', 2);
+  };
+  await assert.rejects(
+    client.transaction(work, { signal: controller.signal }),
+    { code: 'interrupted' },
+  );
+  const { path, body } = sent.mock.calls
+    .map((call) => call.arguments[0])
+    .findLast(({ verb }) => verb === 'POST');
+  assert.match(path, /reservation=[^&]*$/);
+  assert.equal(JSON.parse(body).op, 'check');
+});
+
+test('a function that leaves a call behind writes nothing', async () => {
+  for (const isKnown of [false, true]) {
+    const work = async (tx) => {
+      if (isKnown) await tx.get(table, 'tx-stock');
+      tx.put(table, 'tx-order', 1);
+      tx.get(table, 'tx-stock')
+        .then(() => tx.put(table, 'tx-stock', 4))
+        .catch(() => {});
+    };
+    await assert.rejects(client.transaction(work), /still running/);
+  }
+  assert.equal(await table.get('tx-order'), null);
+});
+
 test('the README says what works', async () => {
   const folder = new URL('../../sdk/javascript/', here);
   const text = readFileSync(new URL('README.md', folder), 'utf8');

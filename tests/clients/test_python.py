@@ -29,7 +29,7 @@ from typing import Any, Callable
 
 import kvs
 import kvs.asyncio
-from kvs import _batch, _hashing, _lock, _map, _pool, _share, _values
+from kvs import _batch, _commit, _hashing, _lock, _map, _pool, _share, _values
 
 HERE = pathlib.Path(__file__).parent
 URL = os.environ["KVS_URL"]
@@ -631,6 +631,84 @@ class Transactions(unittest.TestCase):
                 return (await table.get("b")).value
 
         self.assertEqual(asyncio.run(main()), 20)
+
+    def with_asyncio(self, test):
+        async def main():
+            async with kvs.asyncio.connect(URL) as client:
+                await test(client, client.table("ledger").within(self.id()))
+
+        asyncio.run(main())
+
+    def test_functions_take_turns_and_one_without_a_turn_does_not_begin(self):
+        async def test(client, table):
+            begun, is_open = [], asyncio.Event()
+
+            async def work(number, tx):
+                begun.append(number)
+                await is_open.wait()
+
+            def call(number, timeout):
+                return client.transaction(lambda tx: work(number, tx), timeout=timeout)
+
+            calls = asyncio.gather(*(call(n, "1h") for n in range(70)))
+            await table.put("a", 1)
+            with self.assertRaises(kvs.Unavailable) as caught:
+                await call("late", 0.01)
+            self.assertEqual((caught.exception.code, len(begun)), ("busy", 64))
+            is_open.set()
+            await calls
+            self.assertEqual(begun, list(range(70)))
+
+        self.with_asyncio(test)
+
+    def test_a_cancelled_function_releases_its_items(self):
+        async def test(client, table):
+            runs, is_reserved = [], asyncio.Event()
+
+            async def work(tx):
+                runs.append(await tx.get(table, "a"))
+                if len(runs) == 2:
+                    is_reserved.set()
+                    await asyncio.Event().wait()
+                await table.put("a", 1)
+                tx.put(table, "a", 2)
+
+            call = asyncio.ensure_future(client.transaction(work))
+            await is_reserved.wait()
+            send = _commit.Commit.send
+            with unittest.mock.patch.object(
+                _commit.Commit, "send", autospec=True, side_effect=send
+            ) as spy:
+                call.cancel()
+                await asyncio.wait([call])
+            (release,), _ = spy.call_args
+            self.assertTrue(call.cancelled() and release.reservation)
+            self.assertEqual([step.operation.kind for step in release.steps], ["check"])
+
+        self.with_asyncio(test)
+
+    def test_a_function_that_leaves_a_call_behind_writes_nothing(self):
+        async def test(client, table):
+            left = []
+
+            async def take(tx):
+                await tx.get(table, "stock")
+                tx.put(table, "stock", 4)
+
+            for leave in (
+                lambda tx: asyncio.ensure_future(take(tx)),
+                lambda tx: tx.get(table, "stock"),
+            ):
+
+                async def work(tx):
+                    left.append(leave(tx.put(table, "order", 1)))
+
+                with self.assertRaisesRegex(kvs.InvalidRequest, "still running"):
+                    await client.transaction(work)
+            await asyncio.gather(*left, return_exceptions=True)
+            self.assertEqual(await table.count(), 0)
+
+        self.with_asyncio(test)
 
 
 class Readme(unittest.TestCase):

@@ -4,7 +4,8 @@
  *
  * Further calls wait here, and not inside libcurl, because waiting for one of the client's own
  * connections is no failed attempt: the time of an attempt begins when it leaves the queue. Long
- * polls do not count, so that they cannot hold up other calls. */
+ * polls do not count, so that they cannot hold up other calls. Nor do the requests of a function,
+ * because the calls in the queue may be waiting for the items that it has reserved. */
 #include "client_private.h"
 
 static void step_out(struct call *call)
@@ -21,7 +22,8 @@ int queue_admit(struct call *call)
 {
     struct server *s = call->asked;
 
-    if (call->admitted || call->poll != NULL || (call->flags & CALL_INTERNAL) != 0) {
+    if (call->admitted || call->poll != NULL ||
+        (call->flags & (CALL_INTERNAL | CALL_UNQUEUED)) != 0) {
         return 1;
     }
     if (s->busy_count < call->client->conf.connections) {

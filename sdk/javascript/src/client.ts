@@ -76,7 +76,8 @@ export class Client {
    * all, and resolves to its result. If an item that it has read has changed
    * meanwhile, it is called again, so it must have no other effects. If it
    * throws, nothing is written. Rejects with Conflict if the items keep changing
-   * until the timeout. */
+   * until the timeout. 64 functions run at a time, and others wait for their
+   * turn until the timeout. */
   async transaction<R>(
     work: (tx: Transaction) => R,
     options: TransactionOptions = {},
@@ -100,7 +101,7 @@ export class Client {
   ): Promise<ItemsOf<N>> {
     checkOptions('transaction', options);
     const sender = new Sender(this.session, options);
-    return (await sender.read(getsOf(items))) as ItemsOf<N>;
+    return (await sender.read(getsOf(items))).results as ItemsOf<N>;
   }
 
   /** Resolves to all tables with their settings. */

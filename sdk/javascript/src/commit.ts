@@ -22,13 +22,20 @@ import { Request } from './request.js';
 import { parseResults } from './response.js';
 import type { Session } from './session.js';
 import type { Table } from './table.js';
+import type { Header } from './transport.js';
 import {
+  durationOf,
   milliseconds,
   query,
   type Duration,
   type Item,
   type Key,
 } from './values.js';
+
+/** The longest reservation that servers allow. */
+export const RESERVE_MS = 2000;
+/** How long servers let a request wait for its items. */
+const HELD_MS_MAX = 3000;
 
 /** A table and a key. */
 export type ItemName<T = any> = readonly [Table<T>, Key];
@@ -169,7 +176,8 @@ export class Operations extends Writes {
       throw new InvalidRequest('the idempotencyKey is empty');
     }
     const sender = new Sender(this.session, options);
-    return sender.send([...this.steps], { key: options.idempotencyKey });
+    const key = options.idempotencyKey;
+    return (await sender.send([...this.steps], { key })).results;
   }
 
   protected append(step: Step): this {
@@ -179,47 +187,67 @@ export class Operations extends Writes {
   }
 }
 
+/** For each operation, its result and its part of the response. */
+interface Results {
+  results: any[];
+  rows: any[];
+}
+
 interface SendOptions {
   /** The idempotency key. */
   key?: string;
   reservation?: string;
-  reserve?: Duration;
+  /** Its items stay reserved. */
+  reserves?: boolean;
+  /** Asks where in their logs the results stand. */
+  positions?: 'items' | 'logs';
   /** In ms. */
   timeout?: number;
+  /** The signal of the call does not end it. */
+  isShielded?: boolean;
 }
 
 /** Sends the requests of one call. @internal */
 export class Sender {
   readonly timeout: number;
-  private readonly scope: Scope;
+  readonly scope: Scope;
+  /** The call is a function, whose slot covers all its requests. */
+  hasSlot = false;
 
   constructor(
-    private readonly session: Session,
+    readonly session: Session,
     { timeout, signal }: TransactionOptions,
   ) {
     this.timeout = timeout ? milliseconds(timeout) : session.timeout;
     this.scope = session.scope.with(signal);
   }
 
-  async read(steps: Step[]): Promise<(Item | null)[]> {
-    const results = await this.send(steps);
-    const error = results.find((result) => result instanceof KvsError);
+  /** Like `send`, but throws the error of a result. */
+  async read(steps: Step[], options?: SendOptions): Promise<Results> {
+    const response = await this.send(steps, options);
+    const error = response.results.find((one) => one instanceof KvsError);
     if (error) throw error;
-    return results;
+    return response;
   }
 
-  /** Sends a transaction to the leader of its first item, and resolves to its
-   * results. */
-  async send(steps: Step[], options: SendOptions = {}): Promise<any[]> {
-    const { key, reservation, reserve, timeout = this.timeout } = options;
+  /** Sends a transaction to the leader of its first item. */
+  async send(steps: Step[], options: SendOptions = {}): Promise<Results> {
+    const { key, reservation, reserves, positions } = options;
+    const { timeout = this.timeout } = options;
+    const scope = options.isShielded ? this.session.scope : this.scope;
+    const reserve = reserves ? durationOf(RESERVE_MS) : undefined;
     const [first] = steps;
-    if (!first) return [];
+    if (!first) return { results: [], rows: [] };
     const write = steps.find(({ operation }) => !operation.onlyReads);
     const acks = write?.table.options.acks;
     const rest =
       write || reservation ? query({ acks, reservation, reserve }) : '/read';
+    const headers: Header[] = [['Content-Type', 'application/x-ndjson']];
+    if (positions) headers.push(['KVS-Positions', positions]);
+    // A function waits when it reserves, not when it commits.
+    if (write && reservation) headers.push(['KVS-If-Busy', 'fail']);
     const request = new Request('POST', `/v1/transactions${rest}`, {
-      headers: [['Content-Type', 'application/x-ndjson']],
+      headers,
       body: steps.map(({ operation }) => operation.line).join(''),
       table: first.table.name,
       routingKey: first.operation.routingKey,
@@ -227,10 +255,14 @@ export class Sender {
       keyed: Boolean(write),
       key: write && key,
       parse: (reply) => readResults(steps, reply),
+      hasSlot: this.hasSlot,
+      // If the client gave up first, its turn would be wasted.
+      queuesFor: reserves ? HELD_MS_MAX : 0,
+      finalCode: reserves ? 'held' : undefined,
     });
     request.name = () => 'transaction';
     try {
-      return (await this.session.call(request, this.scope, timeout)).value;
+      return (await this.session.call(request, scope, timeout)).value;
     } catch (e) {
       if (e instanceof KvsError && steps[e.operation ?? -1]) {
         const detail = e.message.slice(String(request).length);
@@ -248,13 +280,14 @@ export function reword(error: Error, message: string): void {
 }
 
 function readResults(steps: Step[], reply: Reply): void {
-  const lines = parseResults(reply, steps.length);
-  reply.value = steps.map((step, index) => {
-    const line = lines[index];
+  const rows = parseResults(reply, steps.length);
+  const results = steps.map((step, index) => {
+    const line = rows[index];
     if (line.status < 400) return step.operation.parseSuccess(line);
     if (line.status === 404)
       return step.operation.kind === 'get' ? null : false;
     const failure = Reply.fromFailedLine(line, reply);
     return failure.error(String(step), failure.problem.outcome);
   });
+  reply.value = { results, rows };
 }

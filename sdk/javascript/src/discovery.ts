@@ -15,11 +15,14 @@ const QUICK_RESPONSE_MS_MAX = 500;
 /** How long a server may wait for a newer map; short, so that a silent
  * server is noticed. */
 const WAIT_MS_MAX = 200;
+/** How often a client with long polls asks for a newer map. */
+const LISTEN_MS = 1000;
 const SIGNS_OF_CHANGE = [0, 421, 502, 503];
 
 /** All calls share one request for the map, which runs in the background. */
 export class MapLoader {
   private isStale = false;
+  private listenAt = 0;
   private loading?: Promise<void>;
 
   constructor(
@@ -62,6 +65,13 @@ export class MapLoader {
   /** Looks for a newer map, on behalf of all attempts that are overdue. */
   check(silent: Server): void {
     if (this.map.version !== 0) void this.load(WAIT_MS_MAX, silent);
+  }
+
+  /** Looks for a newer map, on behalf of all long polls. */
+  listen(): void {
+    if (this.map.version === 0 || now() < this.listenAt) return;
+    this.listenAt = now() + LISTEN_MS;
+    void this.load(0);
   }
 
   /** The server may wait up to `wait` ms for a newer map. `silent` is not

@@ -74,6 +74,8 @@ export interface Route {
 export class ClusterMap {
   /** 0 until there is a map. */
   version = 0;
+  /** How often a map has declared another server as failed. */
+  fencings = 0;
   /** The server that returned the map. */
   source?: Server;
   tables = new Map<string | undefined, TableLayout>();
@@ -132,6 +134,7 @@ export class ClusterMap {
       .filter(({ state }: any) => state === 'fenced')
       .map(({ id }: any) => byId.get(id));
     for (const server of this.servers.values()) {
+      if (fenced.includes(server) && !server.isFenced) this.fencings++;
       server.isFenced = fenced.includes(server);
       server.isStorage = storage.has(server);
       server.isListed = storage.has(server) || metadata.has(server);

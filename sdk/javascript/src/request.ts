@@ -6,7 +6,7 @@ import type { Reply } from './reply.js';
 import type { Header } from './transport.js';
 import type { Data, Key } from './values.js';
 
-/** Limit of one long poll in ms, so that a dead server is noticed. */
+/** Limit of one long poll in ms, so that a lost connection is noticed. */
 export const LONG_POLL_MAX = 30_000;
 
 const ITEM_PATH =
@@ -56,6 +56,10 @@ export interface RequestOptions {
   /** The code of an error that must not be retried, although it is
    * temporary. */
   finalCode?: string;
+  /** It belongs to a function, whose slot covers all its requests. */
+  hasSlot?: boolean;
+  /** How long it may wait for its items, in ms, in addition to its timeouts. */
+  queuesFor?: number;
 }
 
 /** What to send, and what is known about it across attempts. */
@@ -91,10 +95,10 @@ export class Request {
       checkHeader(['Idempotency-Key', options.key]);
   }
 
-  /** Whether an attempt may be given up for one at a new leader. */
+  /** Whether an attempt may be given up for one at another server. */
   get mayBeAbandoned(): boolean {
     const { routingKey, wait } = this.options;
-    return this.repeatable && routingKey !== undefined && !wait;
+    return this.repeatable && (routingKey !== undefined || !!wait);
   }
 
   /** Returns the path of an attempt for which the server may wait `ms`. */

@@ -58,6 +58,11 @@ export class Server {
     }
   }
 
+  /** Whether an attempt has failed since then, and none has had a response. */
+  isSilentSince(time: number): boolean {
+    return this.failedAt > time && this.avoidUntil > 0;
+  }
+
   recordNoItems(now: number): void {
     this.isStorage = false;
     this.failedAt = now;

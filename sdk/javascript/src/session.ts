@@ -11,6 +11,7 @@ import { NO_PROBLEM_DOCUMENT, Reply } from './reply.js';
 import { checkHeader, type Request } from './request.js';
 import { Causes, Retry, RetryBudget } from './retry.js';
 import type { Server } from './server.js';
+import { Slots } from './slots.js';
 import { now, type Header, type Transport } from './transport.js';
 import { milliseconds } from './values.js';
 
@@ -39,6 +40,8 @@ export class Session {
   readonly timeout: number;
   /** The operations of requests with an unknown outcome, by idempotency key. */
   readonly unresolved = new Map<string, Operation[]>();
+  /** Limits the functions of transactions that run at a time. */
+  readonly functions = new Slots();
   private readonly closing = new Cancellation();
   readonly scope = new Scope([this.closing]);
   private readonly tryTimeout?: number;
@@ -81,9 +84,10 @@ export class Session {
     timeout: number,
     left = timeout,
   ): Promise<Reply> {
-    const waitUntil = now() + (request.options.wait ?? 0);
-    const deadline = waitUntil + Math.min(left, TIMER_MS_MAX);
-    const tryTimeout = this.tryTimeout ?? timeout / 3;
+    const { wait = 0, queuesFor = 0 } = request.options;
+    const waitUntil = now() + wait;
+    const deadline = waitUntil + queuesFor + Math.min(left, TIMER_MS_MAX);
+    const tryTimeout = (this.tryTimeout ?? timeout / 3) + queuesFor;
     const call: Call = { request, scope, waitUntil, deadline, tryTimeout };
     const retry = new Retry(this.budget, deadline);
     const causes = new Causes();
@@ -124,7 +128,7 @@ export class Session {
     const { request, scope, deadline } = call;
     const last = call.server;
     // Long polls take no slot, so that they cannot hold up other calls.
-    const needsSlot = !request.options.wait;
+    const needsSlot = !request.options.wait && !request.options.hasSlot;
     let chosenAt = now();
     let { version } = this.map;
     let route = call.redirect
@@ -162,12 +166,15 @@ export class Session {
     const findLeader = () =>
       this.map.leader(request.table!, request.options.routingKey);
     const leader = direct ? server : findLeader();
-    const { version } = this.map;
+    const { version, fencings } = this.map;
+    const began = now();
+    const isLongPoll = Boolean(request.options.wait);
     let superseded = false;
     const isSuperseded = () => {
       superseded =
         this.map.version !== version && (findLeader() ?? leader) !== leader;
-      if (!superseded) this.loader.check(server);
+      if (isLongPoll) superseded ||= this.hasFailed(server, began, fencings);
+      else if (!superseded) this.loader.check(server);
       return superseded;
     };
     const reply = await this.transport.exchange({
@@ -180,9 +187,19 @@ export class Session {
       deadline: Math.min(call.deadline, now() + wait + call.tryTimeout),
       scope,
       isSuperseded: request.mayBeAbandoned ? isSuperseded : undefined,
+      isLongPoll,
     });
     reply.superseded = superseded && reply.status === 0;
     return reply;
+  }
+
+  /** Whether a long poll waits in vain; see "Failover" in protocol.md. */
+  private hasFailed(server: Server, since: number, fencings: number): boolean {
+    if (this.map.servers.size === 1) return false;
+    this.loader.listen();
+    if (server.isSilentSince(since)) return true;
+    const mayBeFenced = server.isFenced || !server.isListed;
+    return mayBeFenced && this.map.fencings !== fencings;
   }
 
   private credentials(): Header[] {

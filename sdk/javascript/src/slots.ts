@@ -4,7 +4,8 @@ import { now } from './transport.js';
 
 const CONNECTIONS_MAX = 64;
 
-/** Limits the concurrent requests to one server. */
+/** Limits the concurrent requests to one server, or the functions of
+ * transactions. */
 export class Slots {
   private free = CONNECTIONS_MAX;
   private readonly waiters = new Set<(granted: boolean) => void>();

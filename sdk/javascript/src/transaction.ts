@@ -5,6 +5,7 @@
 import { checkOptions } from './arguments.js';
 import {
   getsOf,
+  RESERVE_MS,
   reword,
   Step,
   Writes,
@@ -17,17 +18,23 @@ import {
   Conflict,
   InvalidRequest,
   KvsError,
+  Unavailable,
 } from './errors.js';
 import { KeyGenerator } from './keys.js';
 import type { Named } from './options.js';
-import { REPEAT_ADVICE } from './reply.js';
+import { REPEAT_ADVICE, Reply } from './reply.js';
+import { TIMER_MS_MAX } from './session.js';
 import type { Table } from './table.js';
 import { toUtf8 } from './text.js';
 import { now } from './transport.js';
-import { durationOf, type Item, type Key } from './values.js';
+import { type Item, type Key } from './values.js';
 
-/** The most that servers allow. */
-const RESERVE_MS = 2000;
+/** Up to this many known items, a read simply checks them all. */
+const CHECKED_ITEMS_MAX = 15;
+/** In case a server refuses to let a function wait. */
+const HELD_PAUSE_MS = 20;
+/** How long an aborted call waits until its items are released. */
+const CLEAN_UP_MS = 100;
 
 /** What the function of `client.transaction` reads and writes with. The methods
  * are those of Table, with the table as their first argument. Writes are sent
@@ -49,7 +56,7 @@ export class Transaction extends Writes {
   ): Promise<Item<T> | null> {
     checkOptions('transaction.get', options);
     const get = Step.of(table, (batch) => batch.get(key, options));
-    return (await this.run.get([get]))[0] ?? null;
+    return (await this.run.call(() => this.run.get([get])))[0] ?? null;
   }
 
   /** Gets several items in one request: `getMany([[users, 'u1'], [carts,
@@ -58,7 +65,8 @@ export class Transaction extends Writes {
   async getMany<const N extends readonly ItemName[]>(
     items: N,
   ): Promise<ItemsOf<N>> {
-    return (await this.run.get(getsOf(items))) as ItemsOf<N>;
+    const gets = getsOf(items);
+    return (await this.run.call(() => this.run.get(gets))) as ItemsOf<N>;
   }
 
   protected append(step: Step): this {
@@ -71,48 +79,35 @@ export class Transaction extends Writes {
 class Run {
   /** A get for each item that this run or an earlier one has used. */
   readonly named = new Map<string, Step>();
-  /** An item that it has read has changed, so it must run again. */
+  /** An item that it needs has changed or is held, so it must run again. */
   hasConflict = false;
   private isOver = false;
+  /** The calls of the function that have not ended before it. */
+  private unfinishedCount = 0;
   private readonly writes: Step[] = [];
+  private readonly lastChanges = new Map<string, Step>();
   /** These items are of one moment. The function has seen those in `used`. */
   private readonly known = new Map<string, Item | null>();
   private readonly used = new Set<string>();
-  /** Each read must check all before it, so it waits for them. */
+  /** How far the logs of partitions were committed at that moment. */
+  private logs?: Record<string, number>;
+  /** Each read depends on all before it, so it waits for them. */
   private reading: Promise<unknown> = Promise.resolve();
-  private reservation?: string;
-  private readonly reserved = new Set<string>();
+  private readonly reservation = new KeyGenerator().generate();
+  private readonly reserved = new Map<string, Step>();
 
-  constructor(private readonly sender: Sender) {}
-
-  /** Reads the items of earlier runs. Resolves to whether the client may
-   * reserve. */
-  async readAhead(gets: Step[], mayReserve: boolean): Promise<boolean> {
-    if (gets.length === 0) return mayReserve;
-    const reservation = mayReserve ? new KeyGenerator().generate() : undefined;
-    const reserve = mayReserve ? durationOf(RESERVE_MS) : undefined;
-    let results: any[];
-    try {
-      results = await this.sender.send(gets, { reservation, reserve });
-    } catch (e) {
-      if (!(e instanceof KvsError)) throw e;
-      if (e.status === 403 && mayReserve) return this.readAhead(gets, false);
-      // The function may no longer need all of them.
-      if (e.status === 413 || e.status === 404) return mayReserve;
-      throw e;
-    }
-    this.reservation = reservation;
-    gets.forEach((get, index) => {
-      this.note(get);
-      if (mayReserve) this.reserved.add(get.name);
-      if (results[index] instanceof KvsError) return;
-      this.known.set(get.name, results[index]);
-    });
-    return mayReserve;
-  }
+  /** `mayReserve`: the client has the right to, as far as it knows. */
+  constructor(
+    private readonly sender: Sender,
+    public mayReserve: boolean,
+  ) {}
 
   /** Calls the function, and commits unless there is a conflict. */
-  async execute<R>(work: (tx: Transaction) => R): Promise<Awaited<R>> {
+  async execute<R>(
+    earlier: Step[],
+    work: (tx: Transaction) => R,
+  ): Promise<Awaited<R>> {
+    if (earlier.length > 0) await this.readAhead(earlier);
     let result: Awaited<R>;
     try {
       result = await work(new Transaction(this));
@@ -120,30 +115,45 @@ class Run {
       this.isOver = true;
       await this.reading;
     }
-    // The function may have caught the error of a get.
-    if (!this.hasConflict) await this.commit();
+    if (this.unfinishedCount > 0) {
+      throw new InvalidRequest(
+        'transaction: the function has ended while one of its calls was still ' +
+          'running, so nothing was written. Is an await missing?',
+      );
+    }
+    // The function may have caught a conflict. Without writes, its reads are
+    // enough.
+    if (this.writes.length > 0 && !this.hasConflict) await this.commit();
     return result;
+  }
+
+  /** Performs a call that the function must wait for. */
+  async call<R>(work: () => Promise<R>): Promise<R> {
+    this.unfinishedCount++;
+    try {
+      return await work();
+    } finally {
+      if (!this.isOver) this.unfinishedCount--;
+    }
   }
 
   write(step: Step): void {
     this.note(step);
     step.operation.number = this.writes.length;
     this.writes.push(step);
+    if (!['check', 'touch'].includes(step.operation.kind))
+      this.lastChanges.set(step.name, step);
   }
 
   async get(gets: Step[]): Promise<(Item | null)[]> {
     gets.forEach((get) => this.note(get));
-    const written = new Map(
-      this.writes
-        .filter(({ operation }) => !['check', 'touch'].includes(operation.kind))
-        .map((write) => [write.name, write]),
-    );
-    const others = gets.filter(({ name }) => !written.has(name));
+    const writes = gets.map(({ name }) => this.lastChanges.get(name));
+    const others = gets.filter((_, index) => !writes[index]);
     const fetched = this.reading.then(() => this.fetch(others));
     this.reading = fetched.catch(() => {}); // its caller gets the error
     await fetched;
-    return gets.map(({ name }) => {
-      const write = written.get(name);
+    return gets.map(({ name }, index) => {
+      const write = writes[index];
       if (write) return itemAfter(write);
       this.used.add(name);
       // The function may change the value of an item that it is given.
@@ -153,16 +163,23 @@ class Run {
 
   /** Ends what is left of the reservation. If this fails, it ends by itself. */
   async release(): Promise<void> {
-    const checks = [...this.reserved].map((name) =>
-      this.named.get(name)!.withKind('check', { if_present: true }),
+    if (this.reserved.size === 0) return;
+    const checks = Array.from(this.reserved.values(), (get) =>
+      get.withKind('check', { if_present: true }),
     );
+    this.reserved.clear();
     const { reservation, sender } = this;
     const timeout = Math.min(sender.timeout, RESERVE_MS);
-    await sender.send(checks, { reservation, timeout }).catch(() => {});
+    const released = sender
+      .send(checks, { reservation, timeout, isShielded: true })
+      .catch(() => {});
+    if (!sender.scope.reason) await released;
+    else await sender.session.scope.sleep(CLEAN_UP_MS, released);
   }
 
   private note(step: Step): void {
     if (this.isOver) {
+      this.unfinishedCount++;
       throw new InvalidRequest(
         'the function of this transaction has ended: is an await missing?',
       );
@@ -170,15 +187,78 @@ class Run {
     this.named.set(step.name, step.withKind('get'));
   }
 
+  /** Reads and reserves the items of earlier runs. */
+  private async readAhead(gets: Step[]): Promise<void> {
+    const { reservation, mayReserve } = this;
+    const options = mayReserve ? { reservation, reserves: true } : {};
+    // Already now: a request that is given up must leave the queue, too.
+    if (mayReserve) gets.forEach((get) => this.reserved.set(get.name, get));
+    let results: any[];
+    try {
+      ({ results } = await this.sender.send(gets, options));
+    } catch (e) {
+      if (!(e instanceof KvsError)) throw e;
+      if (![403, 404, 413].includes(e.status) && e.code !== 'held') throw e;
+      this.reserved.clear();
+      return this.doWithoutReservation(gets, e);
+    }
+    gets.forEach((get, index) => {
+      this.note(get);
+      if (results[index] instanceof KvsError) return;
+      this.known.set(get.name, results[index]);
+    });
+  }
+
+  private async doWithoutReservation(
+    gets: Step[],
+    refusal: KvsError,
+  ): Promise<void> {
+    // The function may no longer need all of them.
+    if (refusal.status === 404 || refusal.status === 413) return;
+    if (!this.mayReserve) throw refusal;
+    if (refusal.status === 403) {
+      this.mayReserve = false;
+      return this.readAhead(gets);
+    }
+    gets.forEach((get) => this.note(get));
+    this.hasConflict = true;
+    await this.sender.scope.sleep(HELD_PAUSE_MS);
+    throw refusal;
+  }
+
   private async fetch(wanted: Step[]): Promise<void> {
     const gets = wanted.filter(({ name }) => !this.known.has(name));
     if (gets.length === 0) return;
+    const items =
+      (await this.readUnchanged(gets)) ?? (await this.readChecking(gets));
+    gets.forEach(({ name }, index) => this.known.set(name, items[index]));
+  }
+
+  /** Resolves to the items if all of them were the same at the moment of this
+   * run. */
+  private async readUnchanged(gets: Step[]): Promise<any[] | undefined> {
+    const { logs } = this;
+    if (!logs) return undefined;
+    const { results, rows } = await this.sender.read(gets, {
+      positions: 'items',
+    });
+    // A comparison with a missing position is false.
+    const isUnchanged = rows.every(({ log, since }) => since <= logs[log]!);
+    return isUnchanged ? results : undefined;
+  }
+
+  /** Moves the moment of this run to the present, unless there is a
+   * conflict. */
+  private async readChecking(gets: Step[]): Promise<any[]> {
     const checks = this.checks(this.known.keys());
+    const positions = checks.length > CHECKED_ITEMS_MAX ? 'logs' : undefined;
     try {
-      const results = await this.sender.read([...checks, ...gets]);
-      gets.forEach(({ name }, index) =>
-        this.known.set(name, results[checks.length + index] ?? null),
-      );
+      const { results, rows } = await this.sender.read([...checks, ...gets], {
+        positions,
+      });
+      const { logs = {} } = rows[0];
+      this.logs = Object.keys(logs).length > 0 ? logs : undefined;
+      return results.slice(checks.length);
     } catch (e) {
       if (!(e instanceof ConditionFailed)) throw e;
       this.hasConflict = true;
@@ -188,12 +268,13 @@ class Run {
 
   /** Commits, or sets `hasConflict`, or throws the error that ends the call. */
   private async commit(): Promise<void> {
-    // The last read has checked all others.
-    if (this.writes.length === 0) return;
     const checks = this.checks(this.used);
     const steps = [...checks, ...this.writes];
+    // Under a reservation, a collision would fail the function's own check.
+    const reservation = checks.length > 0 ? this.reservation : undefined;
+    if (!reservation) await this.release();
     try {
-      await this.sender.send(steps, { reservation: this.reservation });
+      await this.sender.send(steps, { reservation });
     } catch (e) {
       if (!(e instanceof KvsError)) throw e;
       if (e.outcome !== 'applied') return this.judge(e, checks);
@@ -267,14 +348,40 @@ export async function runFunction<R>(
   sender: Sender,
   work: (tx: Transaction) => R,
 ): Promise<Awaited<R>> {
+  const { session, scope, timeout } = sender;
+  const slots = session.functions;
+  const deadline = now() + Math.min(timeout, TIMER_MS_MAX);
+  if (!slots.tryAcquire() && !(await slots.wait(deadline, scope))) {
+    if (scope.reason)
+      throw Reply.cancelled(scope.reason, false).error(
+        'transaction',
+        'not_applied',
+      );
+    throw new Unavailable(
+      "transaction: it did not begin, because the client's other functions " +
+        'kept it waiting until the timeout',
+      { code: 'busy', outcome: 'not_applied' },
+    );
+  }
+  sender.hasSlot = true;
+  try {
+    return await runUntilDone(sender, work);
+  } finally {
+    slots.release();
+  }
+}
+
+async function runUntilDone<R>(
+  sender: Sender,
+  work: (tx: Transaction) => R,
+): Promise<Awaited<R>> {
   let earlier: Step[] = [];
   let mayReserve = true;
   let giveUpAt = Infinity;
   while (now() < giveUpAt) {
-    const run = new Run(sender);
-    mayReserve = await run.readAhead(earlier, mayReserve);
+    const run: Run = new Run(sender, mayReserve);
     try {
-      const result = await run.execute(work);
+      const result = await run.execute(earlier, work);
       if (!run.hasConflict) return result;
     } catch (e) {
       if (!run.hasConflict) throw e;
@@ -282,10 +389,11 @@ export async function runFunction<R>(
       await run.release();
     }
     earlier = [...run.named.values()];
+    mayReserve = run.mayReserve;
     giveUpAt = Math.min(giveUpAt, now() + sender.timeout);
   }
   throw conflict(
-    'others kept changing its items until the timeout. A function is protected ' +
+    'others kept changing or holding its items until the timeout. A function is protected ' +
       `from them for ${RESERVE_MS / 1000} s, if it uses the same items in each run`,
   );
 }

@@ -22,6 +22,8 @@ export interface Exchange {
   /** Asked repeatedly once the response is overdue. True ends the attempt like
    * its deadline. */
   isSuperseded?: () => boolean;
+  /** The server may wait, so a late response alone is no sign of trouble. */
+  isLongPoll?: boolean;
 }
 
 export interface Transport {
@@ -38,6 +40,8 @@ export const MAX_ANSWER_DEFAULT = 64 << 20;
 const OVERDUE_MS = 700;
 /** How often an overdue attempt looks for one. */
 export const CHECK_MS = 50;
+/** How often a long poll looks whether its server has failed. */
+const POLL_CHECK_MS = 500;
 
 /** The clock of deadlines, in ms. */
 export const now = (): number => performance.now();
@@ -48,7 +52,7 @@ export function watchExchange(
   exchange: Exchange,
   abort: () => void,
 ): () => void {
-  const { scope, deadline, isSuperseded } = exchange;
+  const { scope, deadline, isSuperseded, isLongPoll } = exchange;
   let unwatch: () => void;
   function checkAfter(ms: number): void {
     const left = deadline - now();
@@ -58,7 +62,7 @@ export function watchExchange(
         : scope.watch(ms, () => {
             unwatch();
             if (scope.reason || isSuperseded!()) abort();
-            else checkAfter(CHECK_MS);
+            else checkAfter(isLongPoll ? POLL_CHECK_MS : CHECK_MS);
           });
   }
   checkAfter(isSuperseded ? OVERDUE_MS : Infinity);

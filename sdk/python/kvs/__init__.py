@@ -16,6 +16,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
+import threading
 from typing import (
     TYPE_CHECKING,
     Any,
@@ -347,17 +348,24 @@ class Operations(_aio.Operations):
 class Transaction(_transaction.BaseTransaction):
     __doc__ = _aio.Transaction.__doc__
 
+    def __init__(self, one: _transaction.Run) -> None:
+        super().__init__(one)
+        self._turn = threading.RLock()
+
+    def _call(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        with self._run.begin_call(), self._turn:
+            return run(work())
+
     def get(
         self, table: Table[Any], key: Key, *, partition_key: Optional[Key] = None
     ) -> Optional[Item[Any]]:
-        batch = _commit.batch_in(table).get(key, partition_key=partition_key)
-        return run(self._run.get([_commit.Step.of(batch)]))[0]
+        return self._call(lambda: self._get(table, key, partition_key))
 
     get.__doc__ = _aio.Transaction.get.__doc__
 
     def get_many(
         self, items: Iterable[Tuple[Table[Any], Key]]
     ) -> List[Optional[Item[Any]]]:
-        return run(self._run.get(_commit.gets_of(items)))
+        return self._call(lambda: self._run.get(_commit.gets_of(items)))
 
     get_many.__doc__ = _aio.Transaction.get_many.__doc__

@@ -152,10 +152,16 @@ class BlockingPool(Pool):
         super().__init__(tls, max_answer)
         self.sharing = ThreadSharing()
 
-    async def acquire(self, server: Server, deadline: float) -> bool:
+    def start(self, job: Job) -> None:
+        _start_thread(lambda: run(job()), "kvs map")
+
+    async def clean_up(self, job: Job, is_cancelled: bool) -> None:
+        await job()
+
+    async def acquire(self, server: Optional[Server], deadline: float) -> bool:
         return True  # the number of threads is the limit
 
-    def release(self, server: Server) -> None:
+    def release(self, server: Optional[Server]) -> None:
         pass
 
     async def sleep(self, seconds: float) -> None:

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import (
     TYPE_CHECKING,
     Any,
@@ -25,7 +26,7 @@ from ._operation import Operation
 from ._patches import Patch
 from ._reply import Reply
 from ._request import Request
-from ._response import parse_results
+from ._response import Row, parse_results
 from ._values import Duration, Item, Key
 
 if TYPE_CHECKING:
@@ -34,6 +35,9 @@ if TYPE_CHECKING:
     from .asyncio import Table
 
     AnyTable = Union[Table[Any], BlockingTable[Any]]
+
+RESERVE_SECONDS = 2  # the most that servers allow
+HELD_SECONDS_MAX = 3  # how long servers let a request wait for its items
 
 W = TypeVar("W", bound="Writes")
 Name = Tuple[str, bytes, bytes]  # of an item: its table, partition key and key
@@ -244,60 +248,89 @@ class Operations(Writes):
         error is in the place of that result."""
         if idempotency_key is not None and not idempotency_key:
             raise InvalidRequest("the idempotency_key is empty")
-        return await send(self._calls, self._steps, self._timeout, idempotency_key)
+        commit = Commit(self._calls, self._timeout, self._steps, key=idempotency_key)
+        return await commit.send()
 
 
-async def read(
-    calls: Sessions, gets: Sequence[Step], timeout: float
-) -> List[Optional[Item[Any]]]:
-    results = await send(calls, gets, timeout)
-    for result in results:
-        if isinstance(result, Error):
-            raise result
-    return results
+@dataclass
+class Commit:
+    """The request of a transaction, which goes to the leader of its first item.
 
+    key        the idempotency key; None for a new one
+    reserves   its items stay reserved
+    has_slot   it belongs to a function, whose slot covers it
+    positions  "items" or "logs": asks where in their logs the results stand
+    rows       of the response
+    """
 
-async def send(
-    calls: Sessions,
-    steps: Sequence[Step],
-    timeout: float,
-    key: Optional[str] = None,
-    **parameters: str,
-) -> List[Any]:
-    """Sends a transaction to the leader of its first item, and returns its results."""
-    if not steps:
-        return []
-    first = steps[0]
-    writes = [step for step in steps if not step.operation.only_reads]
-    path = "/v1/transactions" if writes or parameters else "/v1/transactions/read"
-    if writes and writes[0].table.acks:
-        parameters["acks"] = writes[0].table.acks
+    calls: Sessions
+    timeout: float
+    steps: Sequence[Step]
+    key: Optional[str] = None
+    reservation: Optional[str] = None
+    reserves: bool = False
+    has_slot: bool = False
+    positions: Optional[str] = None
+    rows: Sequence[Row] = ()
 
-    def parse(reply: Reply) -> None:
-        lines = parse_results(reply, len(steps))
-        reply.value = [_result(step, line, reply) for step, line in zip(steps, lines)]
+    async def read(self) -> List[Optional[Item[Any]]]:
+        """Like `send`, but raises the error of a result."""
+        results = await self.send()
+        for result in results:
+            if isinstance(result, Error):
+                raise result
+        return results
 
-    request = Request(
-        "POST",
-        f"{path}?{urlencode(parameters)}" if parameters else path,
-        routing_key=first.operation.routing_key,
-        body=b"".join(step.operation.line for step in steps),
-        content_type="application/x-ndjson",
-        keyed=bool(writes),
-        key=key if writes else None,
-        repeatable=True,
-        parse=parse,
-    )
-    request.table = first.table.name
-    request.is_write = bool(writes)
-    request.name = "transaction"
-    try:
-        return list((await calls.current().call(request, timeout)).value)
-    except Error as error:
-        if error.operation in range(len(steps)):
-            rest = str(error).removeprefix(request.name)
-            error.args = (f"{request.name}: {steps[error.operation or 0]}{rest}",)
-        raise
+    async def send(self) -> List[Any]:
+        """Returns the results of the operations."""
+        if not self.steps:
+            return []
+        request = self._request()
+        try:
+            return list((await self.calls.current().call(request, self.timeout)).value)
+        except Error as error:
+            if error.operation in range(len(self.steps)):
+                step = self.steps[error.operation or 0]
+                rest = str(error).removeprefix(request.name)
+                error.args = (f"{request.name}: {step}{rest}",)
+            raise
+
+    def _request(self) -> Request:
+        first = self.steps[0]
+        write = next((s for s in self.steps if not s.operation.only_reads), None)
+        parameters = {
+            "reservation": self.reservation,
+            "reserve": f"{RESERVE_SECONDS}s" if self.reserves else None,
+            "acks": write.table.acks if write else None,
+        }
+        query = urlencode({name: text for name, text in parameters.items() if text})
+        path = "/v1/transactions" if write or query else "/v1/transactions/read"
+        request = Request(
+            "POST",
+            f"{path}?{query}" if query else path,
+            routing_key=first.operation.routing_key,
+            body=b"".join(step.operation.line for step in self.steps),
+            content_type="application/x-ndjson",
+            keyed=bool(write),
+            key=self.key if write else None,
+            repeatable=True,
+            parse=self._parse,
+        )
+        request.add_header("KVS-Positions", self.positions)
+        if write and self.reservation:  # a function waits when it reserves, not here
+            request.add_header("KVS-If-Busy", "fail")
+        request.table = first.table.name
+        request.is_write = bool(write)
+        request.name = "transaction"
+        request.has_slot = self.has_slot
+        if self.reserves:  # if the client gave up first, its turn would be wasted
+            request.queues_for = HELD_SECONDS_MAX
+            request.final_code = "held"
+        return request
+
+    def _parse(self, reply: Reply) -> None:
+        self.rows = parse_results(reply, len(self.steps))
+        reply.value = [_result(s, row, reply) for s, row in zip(self.steps, self.rows)]
 
 
 def _result(step: Step, line: Dict[str, Any], reply: Reply) -> Any:

@@ -21,6 +21,7 @@ RESPONSE_SECONDS_MAX = 3.0
 # For a newer map, while there is another server to ask.
 QUICK_RESPONSE_SECONDS_MAX = 0.5
 WAIT_SECONDS_MAX = 0.2  # for a newer map; short, so that a silent server is noticed
+LISTEN_SECONDS = 1.0  # how often a client with long polls asks for a newer map
 LOOK_SECONDS = 0.005  # how often calls look for the first map, while one fetches it
 # What reading a document of an unexpected shape raises.
 PARSE_ERRORS = (ValueError, LookupError, TypeError, AttributeError)
@@ -40,6 +41,7 @@ class MapLoader:
         self._budget = budget
         self._is_stale = False
         self._check_at = 0.0
+        self._listen_at = 0.0
         # A time instead of a flag, which an ill-timed exception could leave set.
         self._busy_until = 0.0
 
@@ -74,6 +76,13 @@ class MapLoader:
         if self._map.version != 0 and time.monotonic() >= self._check_at:
             self._check_at = time.monotonic() + CHECK_SECONDS
             await self.load(0, deadline, silent)
+
+    def listen(self) -> None:
+        """Looks for a newer map in the background, on behalf of all long polls."""
+        now = time.monotonic()
+        if self._map.version != 0 and now >= self._listen_at:
+            self._listen_at = now + LISTEN_SECONDS
+            self._pool.start(lambda: self.load(0, now + RESPONSE_SECONDS_MAX))
 
     async def load(
         self, wait: float, deadline: float, silent: Optional[Server] = None

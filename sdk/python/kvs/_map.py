@@ -50,10 +50,12 @@ class TableLayout:
 
 
 class ClusterMap:
-    """`version` is 0 until there is a map. `source` is the server that returned it."""
+    """`version` is 0 until there is a map. `source` is the server that returned it.
+    `fencings` counts how often a map has declared another server as failed."""
 
     def __init__(self, endpoints: Sequence[str]) -> None:
         self.version = 0
+        self.fencings = 0
         self.source: Optional[Server] = None
         self.tables: Dict[Optional[str], TableLayout] = {}
         self.servers: Dict[str, Server] = {}
@@ -106,6 +108,7 @@ class ClusterMap:
         metadata = {by_id[one["id"]] for one in members}
         fenced = {by_id[one["id"]] for one in nodes if one.get("state") == "fenced"}
         for server in list(self.servers.values()):
+            self.fencings += server in fenced and not server.is_fenced
             server.is_fenced = server in fenced
             server.is_storage = server in storage
             server.is_listed = server in storage or server in metadata

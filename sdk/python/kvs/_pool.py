@@ -19,6 +19,7 @@ from typing import (
     Coroutine,
     DefaultDict,
     List,
+    NamedTuple,
     Optional,
     Sequence,
     Set,
@@ -35,13 +36,19 @@ CONNECTIONS_MAX = 64  # per server; for threads, only idle connections count
 IDLE_SECONDS_MAX = 45  # less than the idle_timeout of servers and of most NATs
 OVERDUE_SECONDS = 0.7  # without a response; then there may be another leader
 CHECK_SECONDS = 0.05  # how often an overdue attempt looks for one
+POLL_CHECK_SECONDS = 0.5  # how often a long poll looks whether its server has failed
 UNWATCHED_SECONDS = 1.0
 
-# Tells whether the attempt should be abandoned, because there is another leader.
-Watch = Callable[[], Awaitable[bool]]
 Job = Callable[[], Coroutine[Any, Any, None]]
 # Returns the seconds until it is to be called again, or None.
 PeriodicJob = Callable[[], Coroutine[Any, Any, Optional[float]]]
+
+
+class Watch(NamedTuple):
+    """How often an overdue attempt asks whether another server should get it."""
+
+    seconds: float
+    is_superseded: Callable[[], Awaitable[bool]]
 
 
 class DeadlineExceeded(OSError):
@@ -88,9 +95,9 @@ class Connection(ABC):
         """Returns how long to wait before asking again, or raises DeadlineExceeded.
         It is mostly the same time, because a socket needs a system call for another."""
         is_overdue = time.monotonic() >= self.overdue_at
-        if self.watch is not None and is_overdue and await self.watch():
+        if self.watch is not None and is_overdue and await self.watch.is_superseded():
             self.deadline = 0.0
-        most = UNWATCHED_SECONDS if self.watch is None else CHECK_SECONDS
+        most = UNWATCHED_SECONDS if self.watch is None else self.watch.seconds
         return min(most, time_left(min(until, self.deadline)))
 
     @abstractmethod
@@ -142,11 +149,20 @@ class Pool(ABC):
         that stops this, and waits for a run that has begun."""
 
     @abstractmethod
-    async def acquire(self, server: Server, deadline: float) -> bool:
-        """Waits until one more connection may be used. False: none was in time."""
+    def start(self, job: Job) -> None:
+        """Runs a job in the background."""
 
     @abstractmethod
-    def release(self, server: Server) -> None:
+    async def clean_up(self, job: Job, is_cancelled: bool) -> None:
+        """Runs a job to its end, even if the caller is cancelled."""
+
+    @abstractmethod
+    async def acquire(self, server: Optional[Server], deadline: float) -> bool:
+        """Waits until one more connection may be used, or without a server, until the
+        function of one more transaction may run. False: that was not in time."""
+
+    @abstractmethod
+    def release(self, server: Optional[Server]) -> None:
         """Ends what a successful `acquire` has begun."""
 
     def close(self) -> None:

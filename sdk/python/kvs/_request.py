@@ -11,7 +11,7 @@ from ._errors import InvalidRequest
 from ._reply import Reply
 from ._response import LEAN
 
-# Seconds; limit of one long poll, so that a dead server is noticed.
+# Seconds; limit of one long poll, so that a lost connection is noticed.
 LONG_POLL_MAX = 30.0
 
 _ITEM_PATH = re.compile(
@@ -44,12 +44,16 @@ class Request:
     is_applied   a server has said that an attempt was applied, but not with what result
     abandoned    the caller is gone, so there must be no further attempt
     name         what errors call it, instead of its verb and path
+    has_slot     it belongs to a function, whose slot covers all its requests
+    queues_for   seconds that it may wait for its items, in addition to its timeouts
     final_code   the code of an error that must not be retried, although it is temporary
     """
 
     is_applied = False
     abandoned = False
     name = ""
+    has_slot = False
+    queues_for = 0.0
     final_code: Optional[str] = None
 
     def __init__(
@@ -93,8 +97,8 @@ class Request:
 
     @property
     def may_be_abandoned(self) -> bool:
-        """Whether an attempt may be given up for one at a new leader."""
-        return self.repeatable and self.routing_key is not None and not self.wait
+        """Whether an attempt may be given up for one at another server."""
+        return self.repeatable and (self.routing_key is not None or self.wait > 0)
 
     def add_header(self, name: str, value: Optional[str]) -> None:
         if value is not None:

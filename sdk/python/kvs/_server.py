@@ -75,6 +75,10 @@ class Server:
             AVOID_LONG_SECONDS if is_unroutable else AVOID_SECONDS
         )
 
+    def is_silent_since(self, time: float) -> bool:
+        """Whether an attempt has failed since then, and none has had a response."""
+        return self.failed_at > time and self.avoid_until > 0
+
     def record_no_items(self, now: float) -> None:
         self.is_storage = False
         self.failed_at = now

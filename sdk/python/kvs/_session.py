@@ -14,7 +14,14 @@ from ._discovery import PARSE_ERRORS, MapLoader
 from ._errors import APPLIED
 from ._keys import KeyGenerator
 from ._map import ClusterMap
-from ._pool import Pool, closed_reply, is_from_signal_handler
+from ._pool import (
+    CHECK_SECONDS,
+    POLL_CHECK_SECONDS,
+    Pool,
+    Watch,
+    closed_reply,
+    is_from_signal_handler,
+)
 from ._reply import NO_PROBLEM_DOCUMENT, Reply
 from ._request import Request
 from ._retry import Causes, Retry, RetryBudget
@@ -77,8 +84,8 @@ class Session:
         """Returns a successful response, or raises Error. `deadline` is for requests of
         a call that has already used a part of its timeout."""
         wait_until = time.monotonic() + request.wait
-        deadline = deadline or wait_until + timeout
-        try_timeout = self._try_timeout(timeout)
+        deadline = deadline or wait_until + timeout + request.queues_for
+        try_timeout = self._try_timeout(timeout) + request.queues_for
         retry = Retry(self._budget, deadline)
         request.doubt |= request.key is not None
         server: Optional[Server] = None
@@ -145,7 +152,8 @@ class Session:
             (redirect, True) if redirect else self.map.choose(request, last, now)
         )
         # Long polls take no slot, so that they cannot hold up other calls.
-        while not request.wait:
+        needs_slot = not request.wait and not request.has_slot
+        while needs_slot:
             if not await self.pool.acquire(server, deadline):
                 detail = f"{server.url}: no connection became free in time"
                 return server, _too_late(detail)
@@ -167,15 +175,20 @@ class Session:
                 headers += "KVS-Route: direct\r\n"
             limit = min(deadline, now + wait + try_timeout)
             leader = server if is_direct else self.map.leader_of(request)
+            fencings = self.map.fencings
             is_superseded = False
 
-            async def watch() -> bool:
+            async def check() -> bool:
                 nonlocal is_superseded
-                await self._loader.check(server, limit)
+                if request.wait:
+                    is_superseded = self._has_failed(server, now, fencings)
+                else:
+                    await self._loader.check(server, limit)
                 if self.map.version != version:
-                    is_superseded = self.map.leader_of(request) not in (None, leader)
+                    is_superseded |= self.map.leader_of(request) not in (None, leader)
                 return is_superseded
 
+            watch = Watch(POLL_CHECK_SECONDS if request.wait else CHECK_SECONDS, check)
             reply = await self.pool.exchange(
                 server,
                 request.encode(server.authority, headers, wait),
@@ -188,8 +201,18 @@ class Session:
                 server.record(reply, time.monotonic())
             return server, reply
         finally:
-            if not request.wait:
+            if needs_slot:
                 self.pool.release(server)
+
+    def _has_failed(self, server: Server, since: float, fencings: int) -> bool:
+        """Whether a long poll waits in vain; see "Failover" in protocol.md."""
+        if len(self.map.servers) == 1:
+            return False
+        self._loader.listen()
+        if server.is_silent_since(since):
+            return True
+        may_be_fenced = server.is_fenced or not server.is_listed
+        return may_be_fenced and self.map.fencings != fencings
 
     def _examine(self, request: Request, server: Server, reply: Reply) -> Reply:
         """Learns from a reply, and returns the one that decides whether to retry."""

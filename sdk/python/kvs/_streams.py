@@ -10,7 +10,7 @@ import contextlib
 import ssl
 import time
 from collections import defaultdict, deque
-from typing import Any, Awaitable, Callable, DefaultDict, Deque, Optional, Sequence
+from typing import Any, Awaitable, Callable, DefaultDict, Deque, Optional, Sequence, Set
 
 from ._pool import (
     CONNECTIONS_MAX,
@@ -24,6 +24,8 @@ from ._pool import (
 from ._resolver import Resolver
 from ._server import Server
 from ._share import TaskSharing
+
+CLEAN_UP_SECONDS = 0.1  # how long a cancelled task waits for the end of its clean-up
 
 
 class _Receiver(asyncio.Protocol):
@@ -132,7 +134,7 @@ class StreamConnection(Connection):
 
 
 class _Slots:
-    """A semaphore with deadlines, for the connections to one server."""
+    """A semaphore with deadlines, for functions or the connections to one server."""
 
     def __init__(self) -> None:
         self._free = CONNECTIONS_MAX
@@ -178,7 +180,8 @@ class StreamPool(Pool):
     def __init__(self, tls: Optional[ssl.SSLContext], max_answer: int) -> None:
         super().__init__(tls, max_answer)
         self.sharing = TaskSharing()
-        self._slots: DefaultDict[Server, _Slots] = defaultdict(_Slots)
+        self._slots: DefaultDict[Optional[Server], _Slots] = defaultdict(_Slots)
+        self._tasks: Set[asyncio.Future[None]] = set()  # the loop does not keep them
         self._closing: Optional[asyncio.Future[bool]] = None
 
     def _enter_loop(self) -> asyncio.Future[bool]:
@@ -198,11 +201,24 @@ class StreamPool(Pool):
         super().close()
         _resolve(self._enter_loop(), True)
 
-    async def acquire(self, server: Server, deadline: float) -> bool:
+    def start(self, job: Job) -> None:
+        self._task_of(job)
+
+    async def clean_up(self, job: Job, is_cancelled: bool) -> None:
+        seconds = CLEAN_UP_SECONDS if is_cancelled else None
+        await asyncio.wait([self._task_of(job)], timeout=seconds)
+
+    def _task_of(self, job: Job) -> asyncio.Future[None]:
+        task = asyncio.ensure_future(job())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def acquire(self, server: Optional[Server], deadline: float) -> bool:
         self._enter_loop()
         return await self._slots[server].acquire(deadline)
 
-    def release(self, server: Server) -> None:
+    def release(self, server: Optional[Server]) -> None:
         self._slots[server].release()
 
     async def sleep(self, seconds: float) -> None:

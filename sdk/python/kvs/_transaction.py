@@ -13,19 +13,23 @@ from typing import (
     Any,
     Awaitable,
     Callable,
+    ContextManager,
+    Coroutine,
     Dict,
     Iterable,
     List,
     Optional,
+    Set,
     Tuple,
     TypeVar,
 )
 
 from . import _errors
 from ._batch import Batch
-from ._commit import Name, Step, Writes, batch_in, gets_of, read, send
+from ._commit import RESERVE_SECONDS, Commit, Name, Step, Writes, batch_in, gets_of
 from ._errors import Error
 from ._reply import REPEAT_ADVICE
+from ._response import Row
 from ._values import Item, Key
 
 if TYPE_CHECKING:
@@ -35,7 +39,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 F = TypeVar("F", bound="BaseTransaction")
 
-RESERVE_SECONDS = 2  # the most that servers allow
+CHECKED_ITEMS_MAX = 15  # up to this many known items, a read simply checks them all
+HELD_PAUSE_SECONDS = 0.02  # in case a server refuses to let a function wait
 
 
 class Run:
@@ -43,56 +48,98 @@ class Run:
 
     named          a get for each item that this run or an earlier one has used
     writes         its writes and checks, in order
-    has_conflict   an item that it has read has changed, so it must run again
+    has_conflict   an item that it needs has changed or is held, so it must run again
+    may_reserve    the client has the right to reserve items, as far as it knows
     """
 
-    def __init__(self, calls: Sessions, timeout: float) -> None:
+    def __init__(self, calls: Sessions, timeout: float, may_reserve: bool) -> None:
         self.named: Dict[Name, Step] = {}
         self.writes: List[Step] = []
         self.has_conflict = False
-        self.is_over = False
+        self.may_reserve = may_reserve
         self._calls = calls
         self._timeout = timeout
+        self._is_over = False
+        self._running: Set[object] = set()  # the calls that the function has begun
+        self._last_changes: Dict[Name, Step] = {}
         # These items are of one moment. The function has seen those in `_used`.
         self._known: Dict[Name, Tuple[Step, Optional[Item[Any]]]] = {}
         self._used: Dict[Name, None] = {}
+        self._logs: Dict[str, int] = {}  # how far they were committed at that moment
         self._reservation = secrets.token_hex(12)
         self._reserved: Dict[Name, Step] = {}
 
+    async def execute(
+        self, earlier: List[Step], function: Callable[[Run], Awaitable[T]]
+    ) -> T:
+        """Calls the function, and commits unless there is a conflict."""
+        await self._read_ahead(earlier)
+        try:
+            result = await function(self)
+        finally:
+            self._is_over = True
+        if self._running:
+            raise _errors.InvalidRequest(
+                "transaction: the function has ended while one of its calls was still "
+                "running, so nothing was written. Is an await missing?"
+            )
+        # The function may have caught a conflict. Without writes, its reads are enough.
+        if self.writes and not self.has_conflict:
+            await self._commit()
+        return result
+
+    def begin_call(self) -> ContextManager[object]:
+        """Counts a call of the function as running, until the end of `with`."""
+        call = contextlib.ExitStack()
+        self._running.add(call)
+        call.callback(self._running.discard, call)
+        return call
+
     def note(self, step: Step) -> None:
         """Notes that the function uses an item."""
-        if self.is_over:
+        if self._is_over:
             raise _errors.InvalidRequest("the function of this transaction has ended")
         self.named[step.name] = step.with_kind("get")
+        if step.operation.kind not in ("get", "check", "touch"):
+            self._last_changes[step.name] = step
 
-    async def read_ahead(self, gets: List[Step], may_reserve: bool) -> bool:
-        """Reads the items of earlier runs. Returns whether the client may reserve."""
-        options = {"reservation": self._reservation, "reserve": f"{RESERVE_SECONDS}s"}
+    async def _read_ahead(self, gets: List[Step]) -> None:
+        """Reads and reserves the items of earlier runs."""
+        read = self._request(gets)
+        if self.may_reserve:
+            read.reservation, read.reserves = self._reservation, True
+            # Already now: a request that is given up must leave the queue, too.
+            self._reserved = {get.name: get for get in gets}
         try:
-            results = await self._send(gets, **(options if may_reserve else {}))
-        except _errors.AccessDenied as error:
-            if not may_reserve or error.status != 403:
+            results = await read.send()
+        except Error as error:
+            if error.status not in (403, 404, 413) and error.code != "held":
                 raise
-            return await self.read_ahead(gets, may_reserve=False)
-        except (_errors.TooLarge, _errors.NotFound):
-            return may_reserve  # the function may no longer need all of them
+            self._reserved = {}
+            return await self._do_without_reservation(gets, error)
         for get, result in zip(gets, results):
             self.note(get)
-            if may_reserve:
-                self._reserved[get.name] = get
             if not isinstance(result, Error):
                 self._known[get.name] = get, result
-        return may_reserve
+
+    async def _do_without_reservation(self, gets: List[Step], refusal: Error) -> None:
+        if refusal.status in (404, 413):
+            return  # the function may no longer need all of them
+        if not self.may_reserve:
+            raise refusal
+        if refusal.status == 403:
+            self.may_reserve = False
+            return await self._read_ahead(gets)
+        self.named = {get.name: get for get in gets}
+        self.has_conflict = True
+        await self._calls.current().pool.sleep(HELD_PAUSE_SECONDS)
+        raise refusal
 
     async def get(self, gets: List[Step]) -> List[Optional[Item[Any]]]:
         for get in gets:
             self.note(get)
-        written = {
-            write.name: write
-            for write in self.writes
-            if write.operation.kind not in ("check", "touch")
-        }
-        own = {g.name: _item_after(written[g.name]) for g in gets if g.name in written}
+        changes = self._last_changes
+        own = {g.name: _item_after(changes[g.name]) for g in gets if g.name in changes}
         others = {get.name: get for get in gets if get.name not in own}
         await self._fetch([g for g in others.values() if g.name not in self._known])
         self._used.update(dict.fromkeys(others))
@@ -105,28 +152,49 @@ class Run:
     async def _fetch(self, gets: List[Step]) -> None:
         if not gets:
             return
+        items = await self._read_unchanged(gets) or await self._read_checking(gets)
+        for get, item in zip(gets, items):
+            self._known[get.name] = get, item
+
+    async def _read_unchanged(self, gets: List[Step]) -> List[Optional[Item[Any]]]:
+        """Returns the items if all of them were the same at the moment of this run."""
+        if not self._logs:
+            return []
+        read = self._request(gets, positions="items")
+        items = await read.read()
+        return items if all(map(self._is_unchanged, read.rows)) else []
+
+    def _is_unchanged(self, row: Row) -> bool:
+        end = self._logs.get(row.get("log", ""))
+        return end is not None and "since" in row and row["since"] <= end
+
+    async def _read_checking(self, gets: List[Step]) -> List[Optional[Item[Any]]]:
+        """Moves the moment of this run to the present, unless there is a conflict."""
         checks = self._checks(self._known)
+        positions = "logs" if len(checks) > CHECKED_ITEMS_MAX else None
+        read = self._request(checks + gets, positions=positions)
         try:
-            results = await read(self._calls, checks + gets, self._timeout)
+            results = await read.read()
         except _errors.ConditionFailed:
             self.has_conflict = True
             raise _conflict("an item has changed, so the function runs again") from None
-        for get, item in zip(gets, results[len(checks) :]):
-            self._known[get.name] = get, item
+        self._logs = read.rows[0].get("logs", {})
+        return results[len(checks) :]
 
-    async def commit(self) -> None:
+    async def _commit(self) -> None:
         """Commits, or sets `has_conflict`, or raises the error that ends the call."""
-        if not self.writes:
-            return  # the last read has checked all others
         checks = self._checks(self._used)
-        steps = checks + self.writes
-        options = {"reservation": self._reservation} if self._reserved else {}
+        commit = self._request(checks + self.writes)
+        if checks:
+            commit.reservation = self._reservation
+        else:  # under a reservation, a collision would fail the function's own check
+            await self.release()
         try:
-            await self._send(steps, **options)
+            await commit.send()
         except Error as error:
             if error.outcome != _errors.APPLIED:
                 return await self._judge(error, checks)
-        for step in steps:
+        for step in commit.steps:
             self._reserved.pop(step.name, None)
 
     async def _judge(self, error: Error, checks: List[Step]) -> None:
@@ -147,19 +215,25 @@ class Run:
 
     async def _hold(self, checks: List[Step]) -> bool:
         try:
-            await self._send(checks)
+            await self._request(checks).send()
         except _errors.ConditionFailed:
             return False
         return True
 
-    async def release(self) -> None:
+    async def release(self, is_cancelled: bool = False) -> None:
         """Ends what is left of the reservation. If this fails, it ends by itself."""
-        checks = [
-            g.with_kind("check", if_present=True) for g in self._reserved.values()
-        ]
-        timeout = min(self._timeout, RESERVE_SECONDS)
-        with contextlib.suppress(Error):
-            await send(self._calls, checks, timeout, reservation=self._reservation)
+        if not self._reserved:
+            return
+        gets, self._reserved = self._reserved.values(), {}
+        checks = [get.with_kind("check", if_present=True) for get in gets]
+        request = self._request(checks, reservation=self._reservation)
+        request.timeout = min(self._timeout, RESERVE_SECONDS)
+
+        async def send() -> None:
+            with contextlib.suppress(Error):
+                await request.send()
+
+        await self._calls.current().pool.clean_up(send, is_cancelled)
 
     def _checks(self, names: Iterable[Name]) -> List[Step]:
         return [
@@ -171,8 +245,8 @@ class Run:
             for get, item in (self._known[name] for name in names)
         ]
 
-    async def _send(self, steps: List[Step], **parameters: str) -> List[Any]:
-        return await send(self._calls, steps, self._timeout, None, **parameters)
+    def _request(self, steps: List[Step], **more: Any) -> Commit:
+        return Commit(self._calls, self._timeout, steps, has_slot=True, **more)
 
 
 def _conflict(detail: str) -> Error:
@@ -197,31 +271,46 @@ def _item_after(write: Step) -> Optional[Item[Any]]:
 async def run_function(
     calls: Sessions, timeout: float, function: Callable[[Run], Awaitable[T]]
 ) -> T:
+    pool = calls.current().pool
+    if not await pool.acquire(None, time.monotonic() + timeout):
+        raise _errors.Unavailable(
+            "transaction: it did not begin, because the client's other functions kept "
+            "it waiting until the timeout",
+            code="busy",
+            outcome=_errors.NOT_APPLIED,
+        )
+    try:
+        return await _run_until_done(calls, timeout, function)
+    finally:
+        pool.release(None)
+
+
+async def _run_until_done(
+    calls: Sessions, timeout: float, function: Callable[[Run], Awaitable[T]]
+) -> T:
     earlier: List[Step] = []
     may_reserve = True
     give_up_at = float("inf")
     while time.monotonic() < give_up_at:
-        run = Run(calls, timeout)
-        may_reserve = await run.read_ahead(earlier, may_reserve)
+        run = Run(calls, timeout, may_reserve)
         try:
-            try:
-                result = await function(run)
-            finally:
-                run.is_over = True
-            if not run.has_conflict:  # the function may have caught the exception
-                await run.commit()
+            result = await run.execute(earlier, function)
+        except asyncio.CancelledError:
+            await run.release(is_cancelled=True)
+            raise
         except Exception:
             if not run.has_conflict:
-                await run.release()
                 raise
-        await run.release()
+        finally:
+            await run.release()
         if not run.has_conflict:
             return result
-        earlier = list(run.named.values())
+        earlier, may_reserve = list(run.named.values()), run.may_reserve
         give_up_at = min(give_up_at, time.monotonic() + timeout)
     raise _conflict(
-        "others kept changing its items until the timeout. A function is protected "
-        f"from them for {RESERVE_SECONDS} s, if it uses the same items in each run"
+        "others kept changing or holding its items until the timeout. A function is "
+        f"protected from them for {RESERVE_SECONDS} s, if it uses the same items in "
+        "each run"
     )
 
 
@@ -234,6 +323,12 @@ class BaseTransaction(Writes):
         self._run.note(Step.of(batch))
         return super()._append(batch)
 
+    async def _get(
+        self, table: AnyTable, key: Key, partition_key: Optional[Key]
+    ) -> Optional[Item[Any]]:
+        get = Step.of(batch_in(table).get(key, partition_key=partition_key))
+        return (await self._run.get([get]))[0]
+
 
 class Transaction(BaseTransaction):
     """What the function of `client.transaction` reads and writes with. The methods are
@@ -242,22 +337,30 @@ class Transaction(BaseTransaction):
 
     def __init__(self, run: Run) -> None:
         super().__init__(run)
-        self._reading = asyncio.Lock()  # each read must check all before it
+        self._turn = asyncio.Lock()  # each read depends on all before it
 
-    async def get(
+    def _call(self, work: Callable[[], Awaitable[T]]) -> Coroutine[Any, Any, T]:
+        """The call counts as running from now on, even if it is never awaited."""
+        call = self._run.begin_call()
+
+        async def perform() -> T:
+            with call:
+                async with self._turn:
+                    return await work()
+
+        return perform()
+
+    def get(
         self, table: AnyTable, key: Key, *, partition_key: Optional[Key] = None
-    ) -> Optional[Item[Any]]:
+    ) -> Coroutine[Any, Any, Optional[Item[Any]]]:
         """Returns the item, or None if it does not exist. All gets of a run show the
         same moment, and the function's own puts and deletes. An item that it has put
         has no version yet, and one that it has patched or added to is refused."""
-        get = Step.of(batch_in(table).get(key, partition_key=partition_key))
-        async with self._reading:
-            return (await self._run.get([get]))[0]
+        return self._call(lambda: self._get(table, key, partition_key))
 
-    async def get_many(
+    def get_many(
         self, items: Iterable[Tuple[AnyTable, Key]]
-    ) -> List[Optional[Item[Any]]]:
+    ) -> Coroutine[Any, Any, List[Optional[Item[Any]]]]:
         """Gets several items in one request: get_many([(users, "u1"), (carts, "u1")]).
         For an item with a partition key, pass table.within(partition_key)."""
-        async with self._reading:
-            return await self._run.get(gets_of(items))
+        return self._call(lambda: self._run.get(gets_of(items)))

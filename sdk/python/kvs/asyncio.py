@@ -13,6 +13,7 @@ The module kvs has the same methods for threads: they call these, and block."""
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import copy
 import inspect
@@ -215,12 +216,16 @@ class Client:
         nothing is written.
 
         timeout  of each request, and for further runs after the first conflict, which
-                 then end with Conflict; default: the client's timeout
+                 then end with Conflict; default: the client's timeout. With asyncio, 64
+                 functions run at a time, and others wait up to this long for their turn
         """
 
         async def call(run: Run) -> T:
-            result = function(Transaction(run))
-            return cast(T, await result if inspect.isawaitable(result) else result)
+            result: Any = function(Transaction(run))
+            if inspect.isawaitable(result):
+                result = await result
+            await asyncio.sleep(0)  # tasks that it has left behind begin their calls
+            return cast(T, result)
 
         return await run_function(self.calls, self._limit(timeout), call)
 
@@ -239,7 +244,7 @@ class Client:
         client.read([(accounts, "a"), (accounts, "b")]). For an item with a partition
         key, pass table.within(partition_key)."""
         gets = _commit.gets_of(items)
-        return await _commit.read(self.calls, gets, self._limit(timeout))
+        return await _commit.Commit(self.calls, self._limit(timeout), gets).read()
 
     async def tables(self) -> List[Dict[str, Any]]:
         """Returns all tables with their settings."""

@@ -57,6 +57,7 @@ final class ClusterMap {
 
     final Map<String, Server> servers = new ConcurrentHashMap<>();
     volatile long version; // 0 until there is a map
+    volatile long fencings; // how often a map has declared another server as failed
     volatile Server source; // the server that returned the map
     private volatile Map<String, Layout> tables = new HashMap<>();
     private final boolean httpsOnly;
@@ -110,8 +111,12 @@ final class ClusterMap {
         Map<Object, Server> storage = readServers(nodes, isAlone ? from : null);
         tables = readTables(document, storage);
         for (Server server : servers.values()) {
+            boolean wasFenced = server.isFenced;
             server.isFenced = nodes.stream().anyMatch(node
                     -> storage.get(node.get("id")) == server && "fenced".equals(node.get("state")));
+            if (server.isFenced && !wasFenced) {
+                fencings++;
+            }
             server.isStorage = storage.containsValue(server);
             server.isListed = server.isStorage || metadata.containsValue(server);
             server.isMetadata |= server == from || metadata.containsValue(server);

@@ -14,9 +14,13 @@ final class Commit {
     /** The longest reservation that servers allow. */
     static final long RESERVE_MS = 2000;
 
+    private static final long HELD_MS_MAX = 3000; // how long servers let a request wait for items
+
     String key; // the idempotency key; null: a new one
     String reservation;
     boolean reserves; // its items stay reserved
+    String positions; // "items" or "logs": asks where in their logs the results stand
+    List<Map<String, Object>> rows = List.of(); // of the response
 
     private final Session session;
     private final long timeout;
@@ -75,6 +79,14 @@ final class Commit {
         request.table = steps.get(0).table().name;
         request.routingKey = steps.get(0).operation().routingKey();
         request.isWrite = write != null;
+        request.addHeader("KVS-Positions", positions);
+        if (write != null && reservation != null) { // a function waits when it reserves, not here
+            request.addHeader("KVS-If-Busy", "fail");
+        }
+        if (reserves) { // if the client gave up first, its turn would be wasted
+            request.queueMs = HELD_MS_MAX;
+            request.finalCode = "held";
+        }
         if (write != null) {
             request.useKey(key);
         }
@@ -82,10 +94,10 @@ final class Commit {
     }
 
     private Reply parse(Reply reply, List<Object> results) {
-        var lines = Response.results(reply, steps.size());
+        rows = Response.results(reply, steps.size());
         results.clear();
-        for (int i = 0; i < lines.size(); i++) {
-            results.add(resultOf(steps.get(i), lines.get(i), reply));
+        for (int i = 0; i < rows.size(); i++) {
+            results.add(resultOf(steps.get(i), rows.get(i), reply));
         }
         return reply;
     }

@@ -31,6 +31,8 @@ import javax.net.ssl.SSLContext;
 final class Connection {
     /** How often an overdue attempt looks for another leader. */
     static final long CHECK_MS = 50;
+    /** How often a long poll looks whether its server has failed. */
+    static final long POLL_CHECK_MS = 500;
 
     private static final long OVERDUE_MS = 700; // without a response; then there may be one
     private static final int BUFFER_SIZE = 16 << 10;
@@ -47,6 +49,7 @@ final class Connection {
     private boolean isClosed;
     private long deadline = Long.MAX_VALUE;
     private BooleanSupplier isSuperseded;
+    private long checkMs;
     private long checkDue = Long.MAX_VALUE;
     private boolean isAbandoned;
     private Future<?> timer;
@@ -57,8 +60,9 @@ final class Connection {
     }
 
     /** Makes the next request fail once it is overdue and the condition holds. */
-    synchronized void watch(BooleanSupplier condition) {
+    synchronized void watch(BooleanSupplier condition, long everyMs) {
         isSuperseded = condition;
+        checkMs = everyMs;
         checkDue = Clock.now() + OVERDUE_MS;
     }
 
@@ -167,7 +171,7 @@ final class Connection {
     private synchronized void checkDeadline() {
         timerDue = Long.MAX_VALUE;
         if (Clock.now() >= checkDue && !isClosed) {
-            checkDue = Clock.now() + CHECK_MS;
+            checkDue = Clock.now() + checkMs;
             isAbandoned = isSuperseded.getAsBoolean();
         }
         if (isAbandoned) {

@@ -85,7 +85,8 @@ final class ConnectionPool {
                 return cancelled(false);
             }
             if (isSuperseded != null) {
-                connection.watch(isSuperseded);
+                connection.watch(isSuperseded,
+                        request.waitMs > 0 ? Connection.POLL_CHECK_MS : Connection.CHECK_MS);
             }
             if (kept == null) {
                 connection.open(tls, deadline);

@@ -18,6 +18,7 @@ final class MapLoader {
     // For a newer map, while there is another server to ask.
     private static final long QUICK_RESPONSE_MS_MAX = 500;
     private static final long WAIT_MS_MAX = 200; // short, so that a silent server is noticed
+    private static final long LISTEN_MS = 1000; // how often a client with long polls asks
     private static final long LOOK_MS = 5; // how often threads look for the first map
     private static final Set<Integer> SIGNS_OF_CHANGE = Set.of(0, 421, 502, 503);
     private static final Pattern VERSION = Pattern.compile("\\d{1,18}");
@@ -29,7 +30,9 @@ final class MapLoader {
     private final Retry.Budget budget;
     private final AtomicBoolean isLoading = new AtomicBoolean();
     private volatile boolean isStale;
-    private long checkDue; // only for the timer's thread
+    // Only for the timer's thread.
+    private long checkDue;
+    private long listenDue;
 
     MapLoader(ClusterMap map, ConnectionPool pool, Session.Token token, Retry.Budget budget) {
         this.map = map;
@@ -76,6 +79,15 @@ final class MapLoader {
             checkDue = now + Connection.CHECK_MS;
             Runnable task = () -> load(WAIT_MS_MAX, now + RESPONSE_MS_MAX, silent);
             Threads.daemon("kvs map", task).start();
+        }
+    }
+
+    /** Looks for a newer map in the background, on behalf of all long polls. */
+    void listen() {
+        long now = Clock.now();
+        if (map.version != 0 && !isLoading.get() && now >= listenDue) {
+            listenDue = now + LISTEN_MS;
+            Threads.daemon("kvs map", () -> load(0, now + RESPONSE_MS_MAX, null)).start();
         }
     }
 

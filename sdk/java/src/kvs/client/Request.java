@@ -11,7 +11,7 @@ import java.util.regex.Pattern;
 
 /** What to send, independent of the server, and what is known about it across attempts. */
 final class Request {
-    /** Limit of one long poll, so that a dead server is noticed. */
+    /** Limit of one long poll, so that a lost connection is noticed. */
     static final long LONG_POLL_MS_MAX = 30_000;
 
     private static final Pattern ITEM_PATH = Pattern.compile(
@@ -34,6 +34,7 @@ final class Request {
     boolean isApplied; // a server has said that an attempt was applied, but not with what result
     String finalCode; // of an error that must not be retried, although it is temporary
     long waitMs; // for long polls: how long the server may wait, before the timeout
+    long queueMs; // how long it may wait for its items, in addition to its timeouts
     /**
      * Reads a successful response, and throws any RuntimeException if it is invalid. Returns it, or
      * for a batch the failure of an operation, which then decides whether to retry.
@@ -104,9 +105,9 @@ final class Request {
         return !isWrite || isKeyed || isHarmlessTwice;
     }
 
-    /** Whether an attempt may be given up for one at a new leader. */
+    /** Whether an attempt may be given up for one at another server. */
     boolean mayBeAbandoned() {
-        return isRepeatable() && routingKey != null && waitMs == 0;
+        return isRepeatable() && (routingKey != null || waitMs > 0);
     }
 
     /** Returns the bytes of an attempt for which the server may wait {@code wait} ms. */

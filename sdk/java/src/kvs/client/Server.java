@@ -106,6 +106,11 @@ final class Server {
         }
     }
 
+    /** Whether an attempt has failed since then, and none has had a response. */
+    boolean isSilentSince(long time) {
+        return failedAt > time && avoidUntil > 0;
+    }
+
     void recordNoItems() {
         isStorage = false;
         failedAt = Clock.now();

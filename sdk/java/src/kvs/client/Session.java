@@ -47,13 +47,13 @@ final class Session {
 
     /** Sends a request until it succeeds or fails permanently, and returns the last reply. */
     Reply call(Request request, long callTimeout) {
-        return call(request, callTimeout, deadline(callTimeout) + request.waitMs);
+        return call(request, callTimeout, deadline(callTimeout) + request.waitMs + request.queueMs);
     }
 
     /** The same for a request of a call that has already used a part of its timeout. */
     Reply call(Request request, long callTimeout, long deadline) {
         long waitUntil = Clock.now() + request.waitMs;
-        long attemptTimeout = attemptTimeout(callTimeout);
+        long attemptTimeout = attemptTimeout(callTimeout) + request.queueMs;
         Retry retry = new Retry(budget, deadline);
         budget.earn();
         loadMap(callTimeout, deadline);
@@ -140,17 +140,37 @@ final class Session {
         return reply;
     }
 
-    /** Returns the condition that a newer map names another leader. It also looks for that map. */
+    /**
+     * Returns the condition that another server should get the request. It also looks for a map.
+     */
     private BooleanSupplier watch(Request request, Route route) {
         Server leader = route.isDirect() ? route.server() : map.leader(request);
+        long began = Clock.now();
+        long fencings = map.fencings;
         return () -> {
             Server current = map.leader(request);
             if (map.version != route.mapVersion() && current != null && current != leader) {
                 return true;
             }
+            if (request.waitMs > 0) {
+                return hasFailed(route.server(), began, fencings);
+            }
             loader.check(route.server());
             return false;
         };
+    }
+
+    /** Whether a long poll waits in vain; see "Failover" in protocol.md. */
+    private boolean hasFailed(Server server, long since, long fencings) {
+        if (map.servers.size() == 1) {
+            return false;
+        }
+        loader.listen();
+        if (server.isSilentSince(since)) {
+            return true;
+        }
+        boolean mayBeFenced = server.isFenced || !server.isListed;
+        return mayBeFenced && map.fencings != fencings;
     }
 
     /** Learns from a reply, and returns the one that decides whether to retry. */

@@ -11,7 +11,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
+import java.util.function.Supplier;
 import kvs.client.KvsException.Outcome;
 import kvs.client.KvsException.Reason;
 import kvs.client.Operation.Kind;
@@ -19,9 +21,13 @@ import kvs.client.Options.Name;
 
 /**
  * What the function of {@link Client#transaction} reads and writes with, during one run. Writes are
- * sent when the function has returned, so they have no results. Not thread-safe.
+ * sent when the function has returned, so they have no results. Threads may share it, but their
+ * calls must end before the function does.
  */
 public final class Transaction extends Writes<Transaction> {
+    private static final int CHECKED_ITEMS_MAX = 15; // up to so many, a read checks all known ones
+    private static final long HELD_PAUSE_MS = 20; // in case a server refuses to let a function wait
+
     // See "Transactions" in sdk/client/protocol.md. The keys of the maps come from Step.name.
     private final Session session;
     private final long timeout;
@@ -32,14 +38,18 @@ public final class Transaction extends Writes<Transaction> {
     private final Set<Object> used = new LinkedHashSet<>();
     private final List<Step> writes = new ArrayList<>();
     private final Map<Object, Step> lastChanges = new HashMap<>();
-    private final Set<Object> reserved = new LinkedHashSet<>();
-    private String reservation;
+    private Map<String, Object> logs = Map.of(); // how far they were committed at that moment
+    private final String reservation = UUID.randomUUID().toString();
+    private final Map<Object, Step> reserved = new LinkedHashMap<>();
+    private final AtomicInteger runningCount = new AtomicInteger(); // calls of the function
+    private boolean mayReserve; // the client has the right to, as far as it knows
     private boolean hasConflict;
-    private boolean isOver;
+    private volatile boolean isOver;
 
-    private Transaction(Session session, long timeout) {
+    private Transaction(Session session, long timeout, boolean mayReserve) {
         this.session = session;
         this.timeout = timeout;
+        this.mayReserve = mayReserve;
     }
 
     /**
@@ -54,7 +64,8 @@ public final class Transaction extends Writes<Transaction> {
      */
     public Optional<Item> get(Table table, String key, Option... more) {
         Options options = Options.parse("get", more, Name.PARTITION_KEY);
-        return getAll(List.of(new Step(table, new Operation(Kind.GET, key, options)))).get(0);
+        Step get = new Step(table, new Operation(Kind.GET, key, options));
+        return call(() -> getAll(List.of(get)).get(0));
     }
 
     /**
@@ -64,11 +75,26 @@ public final class Transaction extends Writes<Transaction> {
      * @return what {@link #get} returns for each
      */
     public List<Optional<Item>> getMany(List<ItemName> items) {
-        return getAll(Step.getsOf(items));
+        return call(() -> getAll(Step.getsOf(items)));
     }
 
     @Override
     Transaction append(Step step) {
+        return call(() -> write(step));
+    }
+
+    private <T> T call(Supplier<T> work) {
+        runningCount.incrementAndGet();
+        try {
+            synchronized (known) {
+                return work.get();
+            }
+        } finally {
+            runningCount.decrementAndGet();
+        }
+    }
+
+    private Transaction write(Step step) {
         note(step);
         writes.add(step);
         if (step.operation().kind != Kind.CHECK && step.operation().kind != Kind.TOUCH) {
@@ -82,9 +108,9 @@ public final class Transaction extends Writes<Transaction> {
         boolean mayReserve = true;
         long giveUpAt = Long.MAX_VALUE;
         while (Clock.now() < giveUpAt) {
-            Transaction run = new Transaction(session, timeout);
-            mayReserve = run.readAhead(earlier, mayReserve);
+            Transaction run = new Transaction(session, timeout, mayReserve);
             try {
+                run.readAhead(earlier);
                 T result = run.execute(function);
                 if (!run.hasConflict) {
                     return result;
@@ -96,10 +122,14 @@ public final class Transaction extends Writes<Transaction> {
             } finally {
                 run.release();
             }
-            earlier = List.copyOf(run.named.values());
+            synchronized (run.known) { // a thread of the function may still be reading
+                earlier = List.copyOf(run.named.values());
+            }
+            mayReserve = run.mayReserve;
             giveUpAt = Math.min(giveUpAt, Session.deadline(timeout));
         }
-        throw conflict("others kept changing its items until the timeout. A function is protected "
+        throw conflict(
+                "others kept changing or holding its items until the timeout. A function is protected "
                 + "from them for 2 s, if it uses the same items in each run");
     }
 
@@ -110,7 +140,11 @@ public final class Transaction extends Writes<Transaction> {
         } finally {
             isOver = true;
         }
-        // The function may have caught a conflict. Without writes, its last read has checked all.
+        if (runningCount.get() > 0) {
+            throw KvsException.invalid("transaction: the function has ended while one of its calls "
+                    + "was still running, so nothing was written. It must wait for its threads");
+        }
+        // The function may have caught a conflict. Without writes, its reads are enough.
         if (!hasConflict && !writes.isEmpty()) {
             commit();
         }
@@ -124,34 +158,50 @@ public final class Transaction extends Writes<Transaction> {
         named.computeIfAbsent(step.name(), name -> step.withKind(Kind.GET));
     }
 
-    /** Reads the items of earlier runs. Returns whether the client may reserve. */
-    private boolean readAhead(List<Step> gets, boolean mayReserve) {
+    /** Reads and reserves the items of earlier runs. */
+    private void readAhead(List<Step> gets) {
         Commit read = new Commit(session, timeout, gets);
-        read.reserves = mayReserve && !gets.isEmpty();
-        read.reservation = read.reserves ? UUID.randomUUID().toString() : null;
+        if (mayReserve) {
+            read.reserves = true;
+            read.reservation = reservation;
+            // Already now: a request that is given up must leave the queue, too.
+            gets.forEach(get -> reserved.put(get.name(), get));
+        }
         List<Object> results;
         try {
             results = read.send();
         } catch (KvsException e) {
-            if (e.status == 403 && mayReserve) {
-                return readAhead(gets, false);
+            if (!Set.of(403, 404, 413).contains(e.status) && !"held".equals(e.code)) {
+                throw e;
             }
-            if (e.status == 413 || e.status == 404) {
-                return mayReserve; // the function may no longer need all of them
-            }
-            throw e;
+            reserved.clear();
+            doWithoutReservation(gets, e);
+            return;
         }
-        reservation = read.reservation;
         for (int i = 0; i < gets.size(); i++) {
             note(gets.get(i));
             if (results.get(i) instanceof Optional<?> item) {
                 known.put(gets.get(i).name(), item.map(Item.class ::cast));
             }
         }
-        if (read.reserves) {
-            reserved.addAll(named.keySet());
+    }
+
+    private void doWithoutReservation(List<Step> gets, KvsException refusal) {
+        if (refusal.status == 404 || refusal.status == 413) {
+            return; // the function may no longer need all of them
         }
-        return mayReserve;
+        if (!mayReserve) {
+            throw refusal;
+        }
+        if (refusal.status == 403) {
+            mayReserve = false;
+            readAhead(gets);
+            return;
+        }
+        gets.forEach(this::note);
+        hasConflict = true;
+        session.pool.sleep(HELD_PAUSE_MS);
+        throw refusal;
     }
 
     private List<Optional<Item>> getAll(List<Step> gets) {
@@ -167,20 +217,46 @@ public final class Transaction extends Writes<Transaction> {
         if (names.isEmpty()) {
             return;
         }
+        List<Step> gets = names.stream().map(named::get).toList();
+        List<Optional<Item>> items = readUnchanged(gets).orElseGet(() -> readChecking(gets));
+        for (int i = 0; i < names.size(); i++) {
+            known.put(names.get(i), items.get(i));
+        }
+    }
+
+    /** Returns the items if all of them were the same at the moment of this run. */
+    private Optional<List<Optional<Item>>> readUnchanged(List<Step> gets) {
+        if (logs.isEmpty()) {
+            return Optional.empty();
+        }
+        Commit read = new Commit(session, timeout, gets);
+        read.positions = "items";
+        List<Optional<Item>> items = read.read();
+        return read.rows.stream().allMatch(this::isUnchanged) ? Optional.of(items)
+                                                              : Optional.empty();
+    }
+
+    private boolean isUnchanged(Map<String, Object> row) {
+        return row.get("log") instanceof String log && row.get("since") instanceof Long since
+                && logs.get(log) instanceof Long end && since <= end;
+    }
+
+    /** Moves the moment of this run to the present, unless there is a conflict. */
+    private List<Optional<Item>> readChecking(List<Step> gets) {
         List<Step> steps = checks(known.keySet());
-        names.forEach(name -> steps.add(named.get(name)));
-        List<Optional<Item>> items;
+        steps.addAll(gets);
+        Commit read = new Commit(session, timeout, steps);
+        read.positions = known.size() > CHECKED_ITEMS_MAX ? "logs" : null;
         try {
-            items = new Commit(session, timeout, steps).read();
+            List<Optional<Item>> items = read.read();
+            logs = Json.object(read.rows.get(0).getOrDefault("logs", Map.of()));
+            return items;
         } catch (KvsException e) {
             if (e.reason != Reason.CONDITION_FAILED) {
                 throw e;
             }
             hasConflict = true;
             throw conflict("an item has changed, so the function runs again");
-        }
-        for (int i = 0; i < names.size(); i++) {
-            known.put(names.get(i), items.get(i));
         }
     }
 
@@ -206,7 +282,12 @@ public final class Transaction extends Writes<Transaction> {
         List<Step> steps = checks(used);
         steps.addAll(writes);
         Commit commit = new Commit(session, timeout, steps);
-        commit.reservation = reservation;
+        if (used.isEmpty()) { // under a reservation, a collision would fail the function's own
+                              // check
+            release();
+        } else {
+            commit.reservation = reservation;
+        }
         try {
             commit.send();
         } catch (KvsException e) {
@@ -245,17 +326,22 @@ public final class Transaction extends Writes<Transaction> {
         }
     }
 
-    /** Ends what is left of the reservation. */
+    /** Ends what is left of the reservation, even if the thread was interrupted. */
     private void release() {
         List<Step> checks = new ArrayList<>();
-        reserved.forEach(
-                name -> checks.add(named.get(name).withKind(Kind.CHECK, Option.ifPresent())));
+        reserved.values().forEach(get -> checks.add(get.withKind(Kind.CHECK, Option.ifPresent())));
+        reserved.clear();
         Commit release = new Commit(session, Math.min(timeout, Commit.RESERVE_MS), checks);
         release.reservation = reservation;
+        boolean wasInterrupted = Thread.interrupted();
         try {
             release.send();
         } catch (KvsException e) {
             // A failed check releases them, too. After another error, they are released in 2 s.
+        } finally {
+            if (wasInterrupted) {
+                Thread.currentThread().interrupt();
+            }
         }
     }
 
