@@ -26,13 +26,13 @@ public final class TestJavaDocuments {
     record Order(State state, BigDecimal price, Instant at, Optional<String> note, List<Line> lines,
             int votes) {}
 
-    private static void same(Object expected, Object found) {
+    static void same(Object expected, Object found) {
         if (!Objects.equals(expected, found)) {
             throw new AssertionError(found + " is not " + expected);
         }
     }
 
-    private static void refused(String words, Runnable call) {
+    static void refused(String words, Runnable call) {
         try {
             call.run();
         } catch (KvsException e) {
@@ -160,7 +160,8 @@ public final class TestJavaDocuments {
                         "@.extra == 1 && @.state == 'PAID' && @.lines[0].x == 2 && @.lines[1].weight == "
                         + digits)));
         table.patch("o", Map.of("votes", 1.5));
-        refused("'o', Order.votes must be int", () -> table.get("o").orElseThrow().as(Order.class));
+        refused("'o', Order.votes does not fit",
+                () -> table.get("o").orElseThrow().as(Order.class));
     }
 
     public static void main(String[] args) {

@@ -31,6 +31,7 @@ function parse([name, ...operands]) {
   const camel = (text) => text.replace(/_(.)/g, (_, c) => c.toUpperCase());
   const entries = Object.entries(given).map(([k, v]) => [camel(k), v]);
   operands.length = OPERANDS[name] ?? operands.length;
+  if (name === 'add' && operands[1] === undefined) operands[1] = 1;
   return { name, operands, options: Object.fromEntries(entries) };
 }
 

@@ -37,7 +37,7 @@ adapter_of() { # NAME
         why="there was no compiler for C++ when this was built"
     fi
     if [ "$1" = java ] && [ ! -e "$build_dir/java/Adapter.class" ]; then
-        why="javac was not installed when this was built"
+        why="javac or Jackson was not installed when this was built"
     fi
     [ -z "$why" ]
 }

@@ -27,13 +27,15 @@ if(KVS_CXX AND NOT KVS_SANITIZE)
 endif()
 
 find_program(JAVAC javac)
-if(JAVAC)
+find_file(JACKSON_JAR jackson-databind.jar PATHS /usr/share/java)
+if(JAVAC AND JACKSON_JAR)
   file(GLOB java CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/java/src/kvs/client/*.java ${KVS_AREA_DIR}/*.java)
   set(out ${CMAKE_BINARY_DIR}/java)
   add_custom_command(OUTPUT ${out}/Adapter.class DEPENDS ${java} ${CMAKE_SOURCE_DIR}/sdk/java/build.sh
-    COMMAND bash ${CMAKE_SOURCE_DIR}/sdk/java/build.sh ${out}
+    COMMAND bash ${CMAKE_SOURCE_DIR}/sdk/java/build.sh --link-jackson ${out}
     COMMAND ${JAVAC} -J-XX:TieredStopAtLevel=1 --release 17 -Xlint:all -Werror -cp ${out}/kvs-client.jar -d ${out}
       ${KVS_AREA_DIR}/Adapter.java ${KVS_AREA_DIR}/TestJava.java ${KVS_AREA_DIR}/TestJavaDocuments.java
+      ${KVS_AREA_DIR}/TestJavaValues.java
     COMMENT "The client for Java")
   add_custom_target(clients_java ALL DEPENDS ${out}/Adapter.class)
 endif()

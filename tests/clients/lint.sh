@@ -19,8 +19,8 @@ fi
 # black decides about blanks in slices (E203) and about line breaks at operators (W503).
 bash tests/lint/changed.sh flake8 --max-line-length 88 --extend-ignore E203,W503 <<<"$python"
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/kvs/mypy
-flock "$cache.lock" mypy --strict --python-version 3.9 --cache-dir "$cache" --no-error-summary sdk/python/kvs \
-    tests/clients/types_python.py
+flock "$cache.lock" mypy --strict --python-version 3.9 --config-file sdk/python/pyproject.toml \
+    --cache-dir "$cache" --no-error-summary sdk/python/kvs tests/clients/types_python.py
 (cd sdk/javascript && npm run --silent "$prettier" && npm run --silent types)
 
 version=$(sed -n 's/^project(kvs VERSION \([0-9.]*\).*/\1/p' CMakeLists.txt)

@@ -26,13 +26,14 @@ python3 "$here/suite.py" "${suite[@]}" --live "$url" "${adapter[@]}" >"$work/sai
     fail "$name: $(grep -v '^ok' "$work/said")"
 case $name in
     cxx) "$build_dir/tests/clients_test_cxx" >"$work/said" 2>&1 ;;
-    python) { python3 "$here/test_python.py" && python3 "$here/test_python_documents.py"; } >"$work/said" 2>&1 ;;
+    python) (cd "$here" && python3 -m unittest test_python{,_documents,_values}) >"$work/said" 2>&1 ;;
     javascript)
-        node --test "$here/test_javascript.mjs" "$here/test_javascript_documents.mjs" >"$work/said" 2>&1
+        node --test "$here"/test_javascript{,_documents,_values}.mjs >"$work/said" 2>&1
         ;;
     java)
         { java -XX:TieredStopAtLevel=1 -cp "$build_dir/java/kvs-client.jar:$build_dir/java" TestJava &&
             java -XX:TieredStopAtLevel=1 -cp "$build_dir/java/kvs-client.jar:$build_dir/java" TestJavaDocuments &&
+            java -XX:TieredStopAtLevel=1 -cp "$build_dir/java/kvs-client.jar:$build_dir/java" TestJavaValues &&
             bash "$here/java.sh" "$source_dir/sdk/java" "$build_dir/java/kvs-client.jar" "$url"; } >"$work/said" 2>&1
         ;;
 esac || fail "the tests of $name: $(grep -A 30 "^not ok" "$work/said" || tail -n 40 "$work/said")"

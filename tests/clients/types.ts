@@ -13,6 +13,7 @@ import {
   type Page,
   type Item,
 } from '../../sdk/javascript/dist/index.js';
+import { z } from '../../sdk/javascript/node_modules/zod/index.js';
 
 interface Order {
   customer: string;
@@ -164,4 +165,17 @@ export async function documents(): Promise<unknown[]> {
     console.log(now.items[0]?.value.votes, now.items[0]?.value.at);
   }
   return allowed;
+}
+
+export async function withSchema(): Promise<Date | undefined> {
+  const client = connect();
+  const schema = z.object({ at: z.coerce.date(), votes: z.number() });
+  const posts = client.table('posts', { schema });
+  // @ts-expect-error
+  await posts.put('a', { at: 'now', votes: 1 });
+  // @ts-expect-error
+  await posts.patch('a', { votes: increment(undefined) });
+  // @ts-expect-error
+  await client.transaction((tx) => tx.update(posts, 'a', () => 5));
+  return (await posts.get('a'))?.value.at;
 }

@@ -11,6 +11,7 @@
  *   string            in replies also {"subject": .., "text": ..}, joined by a blank
  *   string json, merge or patch      the JSON value that it contains, with its text unchanged
  *   DocumentGet                      an operation of a batch, with "op": "get"
+ *   an add without `by`              "by": null, which is refused; over HTTP it would add 1
  *   { repeated values }              array          IndexValues
  *   { oneof, nothing else }          its value      IndexValue; {"base64": ..} is its bytes
  *
@@ -443,6 +444,20 @@ static struct kvs_slice scalar_text(const ProtobufCMessage *m, struct kvs_arena 
 static void json_put_list(struct kvs_buf *b, const ProtobufCMessage *m,
                           const ProtobufCFieldDescriptor *f);
 
+/* Code that was generated from a `by` without presence sends nothing for 0. */
+static int lacks_amount(const ProtobufCMessage *m)
+{
+    const ProtobufCFieldDescriptor *op = field_named(m->descriptor, kvs_slice_str("op"));
+    const ProtobufCFieldDescriptor *by = field_named(m->descriptor, kvs_slice_str("by"));
+    const ProtobufCEnumValue *kind;
+
+    if (op == NULL || by == NULL || is_set(m, by)) {
+        return 0;
+    }
+    kind = protobuf_c_enum_descriptor_get_value(op->descriptor, (int)value_of(m, op).u);
+    return kind != NULL && strcmp(kind->name, "OP_ADD") == 0;
+}
+
 static void json_put_message(struct kvs_buf *b, const ProtobufCMessage *m)
 {
     const ProtobufCMessageDescriptor *d = m->descriptor;
@@ -468,7 +483,7 @@ static void json_put_message(struct kvs_buf *b, const ProtobufCMessage *m)
             lead = ",";
         }
     }
-    kvs_buf_append_str(b, "}");
+    kvs_buf_append_str(b, lacks_amount(m) ? ",\"by\":null}" : "}");
 }
 
 static void json_put_value(struct kvs_buf *b, const ProtobufCFieldDescriptor *f, union value v)

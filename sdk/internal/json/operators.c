@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The operations that kvs adds to JSON Patch (D2 to D4); see editor.h. Each computes a new value
- * from the one at its path, which may be missing. */
+ * from the one at its path, which may be missing. Null counts as missing. */
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
@@ -88,6 +88,11 @@ int operator_parse(struct job *j, struct kvs_slice text, uint64_t now_ms, struct
 
 /* ---- numbers and strings --------------------------------------------------------------------- */
 
+static int is_missing(const struct place *at)
+{
+    return at->value.ptr == NULL || type_of(at->value) == TYPE_NULL;
+}
+
 /* Returns the length of the sum, or 0 if it is too large. */
 static size_t sum_print(struct job *j, struct kvs_slice a, struct kvs_slice b,
                         char text[DECIMAL_SIZE])
@@ -107,7 +112,7 @@ static size_t sum_print(struct job *j, struct kvs_slice a, struct kvs_slice b,
 static int value_increment(struct editor *e, const struct place *at)
 {
     const struct operation *o = e->operation;
-    struct kvs_slice old = at->value.ptr != NULL ? at->value : LITERAL("0");
+    struct kvs_slice old = is_missing(at) ? LITERAL("0") : at->value;
     char sum[DECIMAL_SIZE];
     size_t len;
 
@@ -128,7 +133,7 @@ static int value_bound(struct editor *e, const struct place *at)
 {
     const struct operation *o = e->operation;
 
-    if (at->value.ptr == NULL) {
+    if (is_missing(at)) {
         return value_set(e, at, o->value);
     }
     if (type_of(at->value) != type_of(o->value)) {
@@ -225,7 +230,7 @@ static void elements_combine(struct job *j, const struct operation *o, struct kv
 static int array_change(struct editor *e, const struct place *at)
 {
     const struct operation *o = e->operation;
-    struct kvs_slice old = at->value.ptr != NULL ? at->value : LITERAL("[]");
+    struct kvs_slice old = is_missing(at) ? LITERAL("[]") : at->value;
     struct job *j = e->job;
 
     if (type_of(old) != TYPE_ARRAY) {
@@ -262,7 +267,7 @@ int operator_apply(struct editor *e)
     case SET:
         return value_set(e, &at, o->value);
     case DEFAULT:
-        return at.value.ptr != NULL || value_set(e, &at, o->value);
+        return !is_missing(&at) || value_set(e, &at, o->value);
     case MINIMUM:
     case MAXIMUM:
         return value_bound(e, &at);

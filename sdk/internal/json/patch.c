@@ -195,6 +195,19 @@ static int parent_make(struct editor *e, struct kvs_slice pointer, struct place 
     return 1;
 }
 
+/* For the operations that create parents, one that is null counts as missing. */
+static int null_replace(struct editor *e, struct place *at)
+{
+    size_t offset = (size_t)(at->value.ptr - list_text(&e->text).ptr);
+
+    at->value = value_trim(e->job, at->value);
+    if (!value_set(e, at, LITERAL("{}"))) {
+        return 0;
+    }
+    at->value = between(list_text(&e->text).ptr + offset, end_of(list_text(&e->text)));
+    return 1;
+}
+
 int place_find(struct editor *e, struct kvs_slice pointer, struct place *ret)
 {
     struct kvs_slice rest = pointer;
@@ -204,6 +217,10 @@ int place_find(struct editor *e, struct kvs_slice pointer, struct place *ret)
         struct kvs_slice outer = between(pointer.ptr, rest.ptr);
 
         if (ret->value.ptr == NULL && !parent_make(e, outer, ret)) {
+            return 0;
+        }
+        if (e->operation->kind >= INCREMENT && type_of(ret->value) == TYPE_NULL &&
+            !null_replace(e, ret)) {
             return 0;
         }
         if (!is_container(ret->value)) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Checks what programs without types pass, so that no condition is dropped.
-// Programs share one object between calls, so a method accepts the options of
-// others if it can safely ignore them.
+// Programs share one object between calls, so some methods accept options of
+// others that cannot apply to them, such as a ttl for a get.
 
 import { InvalidRequest } from './errors.js';
 import { isBytes } from './values.js';
@@ -10,14 +10,18 @@ interface Rule {
   takes: string[];
   /** All others are refused. */
   ignores?: string[];
-  /** All others are ignored, unless they are misspelt. */
-  refuses?: string[];
 }
 
 const WRITE = ['where', 'partitionKey', 'idempotencyKey', 'signal'];
 const CONTENT = ['ttl', 'indexes', 'contentType'];
 const CONDITIONS = ['ifVersion', 'ifAbsent'];
-const HINTS = [...CONTENT, 'read', 'timeout'];
+const CONNECT = [
+  'token',
+  'timeout',
+  'tryTimeout',
+  'retriesPerSecond',
+  'maxAnswer',
+];
 const RANGE = ['start', 'end', 'partitionKey', 'exact'];
 const FILTER = ['where', 'select'];
 const LIST = [
@@ -41,20 +45,21 @@ const COUNT = [
 const PAGE = ['descending', 'select', 'values', 'limit', 'cursor', 'before'];
 
 const RULES = {
-  get: { takes: ['select', 'partitionKey', 'signal'], refuses: ['where'] },
-  'batch.get': { takes: [...FILTER, 'partitionKey', 'signal'], refuses: [] },
+  get: { takes: ['select', 'partitionKey', 'signal'], ignores: CONTENT },
+  'batch.get': {
+    takes: [...FILTER, 'partitionKey', 'signal'],
+    ignores: CONTENT,
+  },
   wait: {
     takes: ['version', 'timeout', 'partitionKey', 'signal'],
-    refuses: [...CONDITIONS, 'where'],
+    ignores: CONTENT,
   },
-  put: { takes: [...CONTENT, ...CONDITIONS, 'upsert', ...WRITE], ignores: [] },
+  put: { takes: [...CONTENT, ...CONDITIONS, 'upsert', ...WRITE] },
   patch: {
     takes: ['ifVersion', 'select', 'ttl', 'upsert', ...WRITE],
-    ignores: [],
   },
   update: {
     takes: [...CONTENT, 'asPut', 'partitionKey', 'signal'],
-    ignores: [],
   },
   delete: { takes: ['ifVersion', ...WRITE], ignores: CONTENT },
   touch: { takes: WRITE, ignores: CONTENT },
@@ -63,51 +68,52 @@ const RULES = {
     takes: [...CONDITIONS, 'ifPresent', 'where', 'partitionKey'],
     ignores: ['signal'],
   },
-  transaction: { takes: ['timeout', 'signal'], ignores: [] },
-  'transaction.get': { takes: ['partitionKey'], refuses: FILTER },
-  commit: { takes: ['idempotencyKey', 'timeout', 'signal'], ignores: [] },
+  transaction: { takes: ['timeout', 'signal'] },
+  'transaction.get': { takes: ['partitionKey'], ignores: CONTENT },
+  commit: { takes: ['idempotencyKey', 'timeout', 'signal'] },
   batch: { takes: ['atomic'], ignores: ['signal'] },
   run: {
     takes: ['idempotencyKey', 'signal'],
-    ignores: [...HINTS, 'partitionKey'],
+    ignores: [...CONTENT, 'partitionKey'],
   },
-  list: { takes: LIST, ignores: HINTS },
-  query: { takes: ['eq', 'anyOf', 'prefix', ...LIST], ignores: HINTS },
-  page: { takes: [...COUNT, ...PAGE], ignores: [...HINTS, 'exact'] },
-  count: { takes: COUNT, ignores: [...HINTS, ...PAGE, 'exact'] },
+  list: { takes: LIST, ignores: CONTENT },
+  query: { takes: ['eq', 'anyOf', 'prefix', ...LIST], ignores: CONTENT },
+  page: { takes: [...COUNT, ...PAGE], ignores: [...CONTENT, 'exact'] },
+  count: { takes: COUNT, ignores: [...CONTENT, ...PAGE, 'exact'] },
   stats: {
     takes: [...COUNT, 'of', 'groupBy'],
-    ignores: [...HINTS, 'descending', 'exact'],
+    ignores: [...CONTENT, 'descending', 'exact'],
   },
   live: {
     takes: [...COUNT, 'descending', 'select', 'values'],
-    ignores: [...HINTS, 'exact', 'pageSize'],
+    ignores: [...CONTENT, 'exact', 'pageSize'],
   },
-  addIndex: { takes: ['wait', 'signal'], ignores: [] },
-  dropIndex: { takes: ['signal'], ignores: [] },
+  addIndex: { takes: ['wait', 'signal'] },
+  dropIndex: { takes: ['signal'] },
   watch: {
-    takes: ['after', 'values', 'signal'],
-    refuses: [...RANGE, 'cursor', 'where'],
+    takes: ['after', 'prefix', 'values', 'signal'],
   },
   lock: {
     takes: ['ttl', 'wait', 'value', 'signal'],
-    refuses: ['ifVersion', 'partitionKey', 'where'],
   },
   table: {
-    takes: ['timeout', 'read', 'acks', 'signal'],
-    refuses: ['partitionKey', 'prefix', 'ttl'],
+    takes: ['schema', 'timeout', 'read', 'acks', 'signal'],
   },
+  'transaction.update': { takes: [...CONTENT, 'asPut', 'partitionKey'] },
+  request: { takes: ['repeatable', 'timeout', 'signal'] },
+  connect: { takes: [...CONNECT, 'tls', 'tokenFile'] },
+  'browser.connect': { takes: CONNECT },
 } satisfies Record<string, Rule>;
 
-const plain = (name: string): string => name.replace(/[_-]/g, '').toLowerCase();
+const ALL_NAMES = new Set(Object.values(RULES).flatMap(({ takes }) => takes));
 
 function isRefused(
-  { takes, ignores, refuses = [] }: Rule,
+  { takes, ignores }: Rule,
   name: string,
+  value: unknown,
 ): boolean {
-  if (takes.includes(name)) return false;
-  if (ignores) return !ignores.includes(name);
-  return [...takes, ...refuses].map(plain).includes(plain(name));
+  if (takes.includes(name) || ignores?.includes(name)) return false;
+  return value !== undefined && !(value === false && ALL_NAMES.has(name));
 }
 
 export function checkOptions(
@@ -123,8 +129,7 @@ export function checkOptions(
   }
   for (const name of Object.keys(options as object)) {
     const value = (options as Record<string, unknown>)[name];
-    const isOff = value === undefined || value === false;
-    if (isRefused(rule, name) && !isOff) {
+    if (isRefused(rule, name, value)) {
       throw new InvalidRequest(`unknown option '${name}'. ${known()}`);
     }
   }

@@ -6,7 +6,7 @@
 
 import { checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
-import { encodePatch, type Patch } from './patches.js';
+import { amountOf, encodePatch, type Patch } from './patches.js';
 import {
   BatchFailed,
   InvalidRequest,
@@ -16,6 +16,7 @@ import {
 import type { TableLayout } from './map.js';
 import { Operation, type Kind } from './operation.js';
 import type {
+  Amount,
   CallOptions,
   CheckOptions,
   Conditional,
@@ -27,6 +28,7 @@ import type {
 } from './options.js';
 import type { Table } from './table.js';
 import { now } from './transport.js';
+import { encodeTyped } from './typed.js';
 import {
   encode,
   ttlText,
@@ -64,7 +66,19 @@ export class Batch<T = any> {
   }
 
   put(key: Key, value: T, options: PutOptions = {}): this {
-    const [data, contentType] = encode(value, options.contentType);
+    const { schema } = this.table.options;
+    const encoded = schema
+      ? encodeTyped(schema, value, options.contentType)
+      : encode(value, options.contentType);
+    return this.putEncoded(key, encoded, options);
+  }
+
+  /** @internal */
+  putEncoded(
+    key: Key,
+    [data, contentType]: [Data, string],
+    options: PutOptions,
+  ): this {
     const members = {
       content_type: contentType,
       ttl: ttlText(options.ttl),
@@ -77,7 +91,7 @@ export class Batch<T = any> {
   }
 
   patch(key: Key, patch: Patch<T>, options: PatchOptions = {}): this {
-    const encoded = encodePatch(patch as Patch);
+    const encoded = encodePatch(patch as Patch, this.table.options.schema);
     const { select, ifVersion, ttl } = options;
     const members = {
       select,
@@ -100,10 +114,10 @@ export class Batch<T = any> {
     return this.append('touch', key, options, { ttl: ttlText(ttl) });
   }
 
-  add(key: Key, by: number | bigint = 1, options: TouchOptions = {}): this {
-    if (by === null || String(by).trim() === '') {
-      throw new InvalidRequest('the amount is empty. To add 1, leave it out');
-    }
+  /** Without an amount, it adds 1. */
+  add(key: Key, ...rest: Amount<TouchOptions>): this {
+    const by = amountOf(rest.slice(0, 1)) as number | bigint;
+    const [, options = {}] = rest;
     const members = { by: BigInt(by), ttl: ttlText(options.ttl) };
     return this.append('add', key, options, members);
   }
@@ -177,6 +191,7 @@ export class Batch<T = any> {
     const partitionKey = this.table.checkWithin(options.partitionKey);
     members.where = options.where;
     const operation = new Operation(kind, key, partitionKey, members, value);
+    operation.schema = this.table.schemaFor(members.select);
     operation.number = this.operations.length;
     this.operations.push(operation);
     return this;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+import { checkOptions } from './arguments.js';
 import { Client } from './client.js';
 import { FetchTransport } from './fetch.js';
 import type { ConnectOptions } from './options.js';
@@ -11,5 +12,6 @@ export function connect(
   endpoints: string | string[],
   options: ConnectOptions = {},
 ): Client {
+  checkOptions('browser.connect', options);
   return new Client(new FetchTransport(options.maxAnswer), endpoints, options);
 }

@@ -18,6 +18,7 @@ import type {
 } from './options.js';
 import type { Reply } from './reply.js';
 import { Request } from './request.js';
+import { checkSchema } from './schema.js';
 import { Session } from './session.js';
 import { Table } from './table.js';
 import { runFunction, type Transaction } from './transaction.js';
@@ -55,9 +56,10 @@ export class Client {
    * exists. */
   table<T = any, I extends string = string>(
     name: string,
-    options: TableOptions = {},
+    options: TableOptions<T> = {},
   ): Table<T, I> {
     checkOptions('table', options);
+    checkSchema(options.schema);
     const { session } = this;
     const timeout = options.timeout
       ? milliseconds(options.timeout)
@@ -152,6 +154,7 @@ export class Client {
     body?: unknown,
     options: { repeatable?: boolean; timeout?: Duration } & CallOptions = {},
   ): Promise<any> {
+    checkOptions('request', options);
     if (!/^\/[!-~]*$/.test(path)) {
       throw new InvalidRequest(
         `invalid path '${path}': it must begin with / and be percent-encoded`,

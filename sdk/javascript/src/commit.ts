@@ -8,6 +8,7 @@ import type { Patch } from './patches.js';
 import { InvalidRequest, KvsError } from './errors.js';
 import { Operation, type Kind } from './operation.js';
 import type {
+  Amount,
   CheckOptions,
   Conditional,
   GetOptions,
@@ -128,13 +129,8 @@ export abstract class Writes {
     return this.append(Step.of(table, (b) => b.touch(key, ttl, options)));
   }
 
-  add(
-    table: Table,
-    key: Key,
-    by?: number | bigint,
-    options?: Own<TouchOptions>,
-  ): this {
-    return this.append(Step.of(table, (b) => b.add(key, by, options)));
+  add(table: Table, key: Key, ...rest: Amount<Own<TouchOptions>>): this {
+    return this.append(Step.of(table, (b) => b.add(key, ...rest)));
   }
 
   /** Changes nothing, but fails the transaction unless the condition holds. */

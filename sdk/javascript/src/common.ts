@@ -22,6 +22,7 @@ export {
 } from './patches.js';
 export { Live, type LiveChange, type Snapshot } from './live.js';
 export type { GroupKey, Stats } from './stats.js';
+export type { Schema } from './schema.js';
 export type { Page } from './pages.js';
 export { Lock } from './lock.js';
 export { Batch } from './batch.js';

@@ -75,3 +75,7 @@ export class BatchFailed extends KvsError {
   /** The result or the error of each operation, in order. */
   declare results: unknown[];
 }
+
+/** A value does not fit the schema of its table. The message names the
+ * member. */
+export class WrongType extends InvalidRequest {}

@@ -3,6 +3,7 @@ import { Buffer, isUtf8 } from 'node:buffer';
 import type { ConnectionOptions as TlsOptions } from 'node:tls';
 import { TextDecoder, TextEncoder } from 'node:util';
 
+import { checkOptions } from './arguments.js';
 import { Client } from './client.js';
 import type { ConnectOptions } from './options.js';
 import { SocketTransport } from './node/sockets.js';
@@ -23,6 +24,7 @@ export function connect(
   endpoints: string | string[] = 'http://127.0.0.1:9200',
   options: ConnectOptions & { tls?: TlsOptions; tokenFile?: string } = {},
 ): Client {
+  checkOptions('connect', options);
   return new Client(
     new SocketTransport(options.tls ?? {}, options.maxAnswer),
     endpoints,

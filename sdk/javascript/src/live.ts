@@ -3,6 +3,7 @@
 
 import { parseChanges } from './feed.js';
 import { LONG_POLL_MAX, Request } from './request.js';
+import type { Schema } from './schema.js';
 import type { Table } from './table.js';
 import { escape, Item, type Key } from './values.js';
 
@@ -43,6 +44,7 @@ export class Live<T = any> implements AsyncIterableIterator<Snapshot<T>> {
     private readonly path: string,
     private readonly routingKey: Key | undefined,
     private readonly descending: boolean,
+    private readonly schema: Schema | undefined,
   ) {}
 
   [Symbol.asyncIterator](): this {
@@ -74,7 +76,7 @@ export class Live<T = any> implements AsyncIterableIterator<Snapshot<T>> {
     const page = (await this.table.call(request)).value;
     if (page.reset) for (const id of [...this.held.keys()]) this.set(id);
     for (const { id, sort, item } of page.changes)
-      this.set(id, item && { sort, item: new Item(item) });
+      this.set(id, item && { sort, item: new Item(item, this.schema) });
     this.cursor = page.next;
     return Boolean(page.ready);
   }

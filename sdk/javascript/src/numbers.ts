@@ -16,7 +16,7 @@ const isObject = (value: unknown): value is Record<string, unknown> =>
 const digitsOf = (text: string): string =>
   text.replace(/e.*|[-.]/gi, '').replace(/^0+|0+$/g, '');
 
-const losesDigits = (text: string): boolean =>
+export const losesDigits = (text: string): boolean =>
   digitsOf(text) !== digitsOf(String(Number(text)));
 
 export class Numbers {

@@ -2,6 +2,7 @@
 import { checkText } from './filters.js';
 import type { EncodedPatch } from './patches.js';
 import type { Reply } from './reply.js';
+import type { Schema } from './schema.js';
 import { fromUtf8, toUtf8 } from './text.js';
 import {
   checkKey,
@@ -32,6 +33,8 @@ export class Operation {
   /** Its place in a batch, from 0. */
   number = 0;
   patch?: EncodedPatch;
+  /** Of the value that it returns. */
+  schema?: Schema;
   readonly routingKey: Key;
   private encoded?: string;
 
@@ -118,7 +121,7 @@ export class Operation {
     if (this.partitionKey)
       putBytes(members, 'partition_key', this.partitionKey);
     if (data) members.data = data;
-    return new Item(members);
+    return new Item(members, this.schema);
   }
 
   /** Returns the result that a line of the response contains. */
@@ -126,7 +129,7 @@ export class Operation {
     switch (this.kind) {
       case 'get':
         return line.size === undefined
-          ? new Item(line.item)
+          ? new Item(line.item, this.schema)
           : this.itemOf(line);
       case 'put':
         return line.version;

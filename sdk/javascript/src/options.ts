@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The options of the public methods.
 
+import type { Schema } from './schema.js';
 import type { Duration, Key } from './values.js';
 
 export interface ConnectOptions {
@@ -24,7 +25,10 @@ export interface CallOptions {
 }
 
 /** Options for all calls made with a Table. */
-export interface TableOptions extends CallOptions {
+export interface TableOptions<T = any> extends CallOptions {
+  /** A validator, such as one of Zod. Values are then its output, and one that
+   * does not fit, or would not be read back equal, causes WrongType. */
+  schema?: Schema<T>;
   /** Default: the client's timeout. */
   timeout?: Duration;
   /** "uncommitted" returns the leader's latest value even if it is not
@@ -86,6 +90,9 @@ export interface TouchOptions extends WriteOptions {
   /** Default: the table's setting. */
   ttl?: Duration | 'none';
 }
+
+/** The last arguments of `add`: none to add 1, or an amount and options. */
+export type Amount<Options> = [] | [by: number | bigint, options?: Options];
 
 export interface Upserting {
   /** A missing item counts as {}, also for `where`, and is created. */

@@ -8,6 +8,7 @@ import { itemsPath } from './indexes.js';
 import { Live } from './live.js';
 import type { PageOptions, QueryOptions, StatsOptions } from './options.js';
 import type { Reply } from './reply.js';
+import type { Schema } from './schema.js';
 import { Request } from './request.js';
 import { ACCEPT_LEAN, parsePage } from './response.js';
 import { addGroups, NO_STATS, type GroupKey, type Stats } from './stats.js';
@@ -121,7 +122,13 @@ export class Range<T> {
     const path = `${table.path}/live${query({ ...rest, index, values })}`;
     const partitionKey = rest.partition_key as Key | undefined;
     if (partitionKey !== undefined) checkKey(partitionKey);
-    return new Live(table, path, partitionKey, order === 'desc');
+    return new Live(
+      table,
+      path,
+      partitionKey,
+      order === 'desc',
+      table.schemaFor(rest.select),
+    );
   }
 
   private reader(cursor?: string, isBackwards = false): PageReader {
@@ -155,7 +162,10 @@ class PageReader {
     const request = new Request('GET', path, {
       routingKey: partitionKey,
       headers: 'count' in more ? [] : [ACCEPT_LEAN],
-      parse: 'count' in more ? parseCount : parseItems,
+      parse:
+        'count' in more
+          ? parseCount
+          : (reply) => parseItems(reply, table.schemaFor(parameters.select)),
     });
     // Pages that make no progress share one timeout.
     this.deadline ??= now() + table.timeout;
@@ -194,9 +204,9 @@ function boundsOf(index: string | undefined, options: QueryOptions): Bounds {
   };
 }
 
-function parseItems(reply: Reply): void {
+function parseItems(reply: Reply, schema: Schema | undefined): void {
   const page = (reply.value = parsePage(reply, 'items'));
-  page.items = page.items.map((row: any) => new Item(row));
+  page.items = page.items.map((row: any) => new Item(row, schema));
 }
 
 function parseCount(reply: Reply): void {

@@ -19,6 +19,7 @@ import { Lock } from './lock.js';
 import { Operation } from './operation.js';
 import type {
   AddIndexOptions,
+  Amount,
   CallOptions,
   CountOptions,
   GetOptions,
@@ -41,14 +42,14 @@ import type {
 import { Range, type Page } from './pages.js';
 import type { Reply } from './reply.js';
 import { LONG_POLL_MAX, Request } from './request.js';
+import type { Schema } from './schema.js';
 import type { Session } from './session.js';
 import { Sharing } from './share.js';
 import type { GroupKey, Stats } from './stats.js';
 import { now, type Header } from './transport.js';
 import type { Shape, Value } from './types.js';
-import { encodeLike, inherit, writerFor } from './update.js';
+import { Update } from './update.js';
 import {
-  encode,
   escape,
   fromJson,
   Item,
@@ -80,7 +81,7 @@ interface ItemRequestOptions {
  * bigint.
  *
  * T is the type of its values, and I has the names of its indexes. Only the
- * compiler checks them. */
+ * compiler checks them, unless the table has a schema. */
 export class Table<T = any, I extends string = string> {
   /** @internal */
   readonly path: string;
@@ -132,6 +133,7 @@ export class Table<T = any, I extends string = string> {
     const partitionKey = this.checkWithin(options.partitionKey);
     const { select } = options;
     const operation = new Operation('get', key, partitionKey, { select });
+    operation.schema = this.schemaFor(select);
     if (select || options.signal || this.options.read) {
       const reply = await this.withSignal(options.signal).sendAlone(operation);
       return makeItem(reply, operation);
@@ -153,6 +155,7 @@ export class Table<T = any, I extends string = string> {
     const { version, timeout = '30s', partitionKey, signal } = options;
     const table = this.withSignal(signal);
     const operation = new Operation('get', key, this.checkWithin(partitionKey));
+    operation.schema = this.options.schema;
     const end = now() + milliseconds(timeout);
     for (let began = now(); began < end; began = now()) {
       const wait = Math.min(LONG_POLL_MAX, end - began);
@@ -199,10 +202,9 @@ export class Table<T = any, I extends string = string> {
   async update(
     key: Key,
     change: (item: Item<T> | null) => T | null | Promise<T | null>,
-    given: UpdateOptions & CallOptions = {},
+    options: UpdateOptions & CallOptions = {},
   ): Promise<T | null> {
-    checkOptions('update', given);
-    const { asPut, ...options } = given;
+    checkOptions('update', options);
     const table = this.withSignal(options.signal);
     const read = new Operation(
       'get',
@@ -215,26 +217,14 @@ export class Table<T = any, I extends string = string> {
       const reply = await table
         .withTimeout(deadline - now())
         .sendAlone(read, { envelope: true });
-      const old = reply ? new Item<T>(reply.value) : null;
-      const writer = writerFor(old);
+      const old = reply ? new Item<T>(reply.value, this.options.schema) : null;
+      const update = new Update(this, old, options);
       const began = now();
       const value = await change(old);
       deadline += now() - began;
       if (value === null) return null;
-      const [data, contentType] =
-        old && !asPut && options.contentType === undefined
-          ? encodeLike(old, value, writer)
-          : encode(value, options.contentType, writer);
-      const write = this.batch().put(key, data as T, {
-        ...options,
-        contentType,
-        ifAbsent: !old,
-        ifVersion: old?.version,
-      });
-      if (reply && !asPut) {
-        const tableTtl = this.session.map.tables.get(this.name)?.ttl ?? 0;
-        inherit(write.operations[0]!, reply.value, tableTtl);
-      }
+      const condition = { ifAbsent: !old, ifVersion: old?.version };
+      const write = update.put(this.batch(), key, value, condition);
       try {
         await table.withTimeout(deadline - now()).write(write, {});
         return value;
@@ -264,7 +254,7 @@ export class Table<T = any, I extends string = string> {
 
   /** Increments a counter and resolves to the new value. A missing item counts
    * as 0; `ttl` only applies if the item is created. Retries do not count
-   * twice. If `by` is a bigint, so is the result. */
+   * twice. Without an amount, it adds 1. If `by` is a bigint, so is the result. */
   add(
     key: Key,
     by: bigint,
@@ -272,15 +262,14 @@ export class Table<T = any, I extends string = string> {
   ): Promise<bigint>;
   add(
     key: Key,
-    by?: number,
-    options?: TouchOptions & CallOptions,
+    ...rest: [] | [by: number, options?: TouchOptions & CallOptions]
   ): Promise<number>;
   async add(
     key: Key,
-    by: number | bigint = 1,
-    options: TouchOptions & CallOptions = {},
+    ...rest: Amount<TouchOptions & CallOptions>
   ): Promise<number | bigint> {
-    const sum = await this.write(this.batch().add(key, by, options), options);
+    const [by, options = {}] = rest;
+    const sum = await this.write(this.batch().add(key, ...rest), options);
     return typeof by === 'bigint' ? BigInt(sum) : Number(sum);
   }
 
@@ -420,6 +409,7 @@ export class Table<T = any, I extends string = string> {
     const watch = new Watch<Value<T, never, W>>(
       new Feed(this.withSignal(signal), path),
       after,
+      this.options.schema,
     );
     if (!after) await watch.poll(0);
     return watch;
@@ -444,6 +434,11 @@ export class Table<T = any, I extends string = string> {
     }
     await lock.release();
     return result;
+  }
+
+  /** A selection is not a whole value, so it has no schema. @internal */
+  schemaFor(select: unknown): Schema | undefined {
+    return select === undefined ? this.options.schema : undefined;
   }
 
   /** `left`: what remains of the timeout. @internal */

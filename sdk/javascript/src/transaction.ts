@@ -21,13 +21,14 @@ import {
   Unavailable,
 } from './errors.js';
 import { KeyGenerator } from './keys.js';
-import type { Named } from './options.js';
+import type { Named, UpdateOptions } from './options.js';
 import { REPEAT_ADVICE, Reply } from './reply.js';
 import { TIMER_MS_MAX } from './session.js';
 import type { Table } from './table.js';
 import { toUtf8 } from './text.js';
 import { now } from './transport.js';
-import { type Item, type Key } from './values.js';
+import { Update } from './update.js';
+import type { Item, Key } from './values.js';
 
 /** Up to this many known items, a read simply checks them all. */
 const CHECKED_ITEMS_MAX = 15;
@@ -35,6 +36,7 @@ const CHECKED_ITEMS_MAX = 15;
 const HELD_PAUSE_MS = 20;
 /** How long an aborted call waits until its items are released. */
 const CLEAN_UP_MS = 100;
+const NO_WRITES: readonly Step[] = [];
 
 /** What the function of `client.transaction` reads and writes with. The methods
  * are those of Table, with the table as their first argument. Writes are sent
@@ -69,6 +71,39 @@ export class Transaction extends Writes {
     return (await this.run.call(() => this.run.get(gets))) as ItemsOf<N>;
   }
 
+  /** Gets the item, and puts what `change` makes of it. Unlike `put`, it keeps
+   * all that `Table.update` keeps, such as members that the schema lacks. */
+  async update<T>(
+    table: Table<T>,
+    key: Key,
+    change: (
+      item: Item<T> | null,
+    ) => NoInfer<T> | null | Promise<NoInfer<T> | null>,
+    options: UpdateOptions = {},
+  ): Promise<T | null> {
+    checkOptions('transaction.update', options);
+    const { partitionKey } = options;
+    const get = Step.of(table, (batch) => batch.get(key, { partitionKey }));
+    const { run } = this;
+    return run.call(async () => {
+      const earlier = run.writesTo(get.name);
+      const [old = null] = await run.get([get]);
+      const update = new Update(table, old, options);
+      const value = await change(old);
+      if (value === null) return null;
+      if (run.writesTo(get.name) !== earlier) {
+        throw new InvalidRequest(
+          `transaction: the item of the ${get} was written during its update. Is an await missing?`,
+        );
+      }
+      const put = Step.of(table, (batch) => update.put(batch, key, value));
+      for (const { operation } of earlier)
+        update.follow(put.operation, operation);
+      run.write(put);
+      return value;
+    });
+  }
+
   protected append(step: Step): this {
     this.run.write(step);
     return this;
@@ -85,7 +120,8 @@ class Run {
   /** The calls of the function that have not ended before it. */
   private unfinishedCount = 0;
   private readonly writes: Step[] = [];
-  private readonly lastChanges = new Map<string, Step>();
+  /** For each item, its last write other than a touch, and a later touch. */
+  private readonly lastWrites = new Map<string, readonly Step[]>();
   /** These items are of one moment. The function has seen those in `used`. */
   private readonly known = new Map<string, Item | null>();
   private readonly used = new Set<string>();
@@ -141,23 +177,37 @@ class Run {
     this.note(step);
     step.operation.number = this.writes.length;
     this.writes.push(step);
-    if (!['check', 'touch'].includes(step.operation.kind))
-      this.lastChanges.set(step.name, step);
+    const { name, operation } = step;
+    if (operation.onlyReads) return;
+    const change = operation.kind === 'touch' && this.lastChange(name);
+    this.lastWrites.set(name, change ? [change, step] : [step]);
+  }
+
+  /** Returns the writes that have given an item its present state. It is the
+   * same array until there is another. */
+  writesTo(name: string): readonly Step[] {
+    return this.lastWrites.get(name) ?? NO_WRITES;
+  }
+
+  private lastChange(name: string): Step | undefined {
+    return this.writesTo(name).find(
+      ({ operation }) => operation.kind !== 'touch',
+    );
   }
 
   async get(gets: Step[]): Promise<(Item | null)[]> {
     gets.forEach((get) => this.note(get));
-    const writes = gets.map(({ name }) => this.lastChanges.get(name));
+    const writes = gets.map(({ name }) => this.lastChange(name));
     const others = gets.filter((_, index) => !writes[index]);
     const fetched = this.reading.then(() => this.fetch(others));
     this.reading = fetched.catch(() => {}); // its caller gets the error
     await fetched;
-    return gets.map(({ name }, index) => {
+    return gets.map(({ name, operation }, index) => {
       const write = writes[index];
-      if (write) return itemAfter(write);
-      this.used.add(name);
-      // The function may change the value of an item that it is given.
-      return this.known.get(name)?.copy() ?? null;
+      if (!write) this.used.add(name);
+      const item = write ? itemAfter(write) : this.known.get(name);
+      // Each get has a value of its own, with the schema of its own table.
+      return item?.copy(operation.schema) ?? null;
     });
   }
 

@@ -2,6 +2,7 @@
 // Converts keys, values and durations between JavaScript and the API.
 
 import { InvalidRequest } from './errors.js';
+import { read, type Schema } from './schema.js';
 import {
   fromBase64,
   fromUtf8,
@@ -48,6 +49,7 @@ export class Item<T = any> {
   constructor(
     /** From response.ts. Its value is converted when it is first used. */
     private readonly row: any,
+    private readonly schema?: Schema,
   ) {
     this.key = row.key ?? fromUtf8(this.keyBytes);
     const coded = row.partition_key_base64;
@@ -58,6 +60,11 @@ export class Item<T = any> {
     this.version = row.version ?? '';
     this.expiresAt = row.expires_at ? new Date(row.expires_at) : undefined;
     this.indexes = row.indexes ?? {};
+  }
+
+  /** It may be later than any Date. @internal */
+  get expiresAtMs(): number | undefined {
+    return this.row.expires_at;
   }
 
   get keyBytes(): Uint8Array {
@@ -72,9 +79,15 @@ export class Item<T = any> {
   }
 
   /** A string, bytes or parsed JSON, by contentType. Integers beyond 2^53 are
-   * bigint. With `select`, it has only the selected members. */
+   * bigint. In a table with a schema, it is the output of that. With `select`, it has only the selected members. */
   get value(): T {
-    return (this.decoded ??= { value: this.decode() }).value;
+    return (this.decoded ??= { value: this.validate() }).value;
+  }
+
+  private validate(): T {
+    const value = this.decode();
+    if (!this.schema || value === undefined) return value;
+    return read(this.schema, value, `in the item '${this.key}', value`);
   }
 
   private decode(): any {
@@ -95,8 +108,8 @@ export class Item<T = any> {
   }
 
   /** Returns an equal item, which decodes a value of its own. @internal */
-  copy(): Item<T> {
-    return new Item(this.row);
+  copy(schema: Schema | undefined): Item<T> {
+    return new Item(this.row, schema);
   }
 
   /** What JSON.stringify writes for an item. JSON has no bytes, and
@@ -258,8 +271,10 @@ export const literalText = (value: unknown): string | undefined =>
     ? value.slice(MARK.length)
     : undefined;
 
-/** Marks an operator, or a step that `increment` has made. It is never data. */
-export const OPERATOR = Symbol.for('kvs.operator');
+/** Marks a step that `increment` has made. It is never data. */
+export const STEP = Symbol.for('kvs.operator');
+/** The same for an operator. It is an ordinary member, which copies keep. */
+export const OPERATOR = 'kvs operator';
 
 /** Refuses what JSON.stringify would turn into something else. */
 export function toJson(
@@ -283,8 +298,14 @@ export function toJson(
     }
     if (typeof v === 'number' && !Number.isFinite(v))
       throw new InvalidRequest(`${v} cannot be stored as JSON`);
+    if (isUnsafeInteger(v)) {
+      marked = true;
+      return literal(v.toExponential()); // plain digits would read as a bigint
+    }
+    if (Array.isArray(this) && ['undefined', 'function'].includes(typeof v))
+      throw new InvalidRequest(`${typeof v} cannot be stored in an array`);
     if (typeof v === 'object' && v !== null) checkObject(v);
-    if (v?.[OPERATOR] && !(allowsOperators && 'path' in v)) {
+    if (v?.[OPERATOR] || (v?.[STEP] && !allowsOperators)) {
       throw new InvalidRequest(
         'an operator would be stored as data here. It must be the value of a ' +
           'member in the object of patch(), and not within an array or another ' +
@@ -300,16 +321,24 @@ export function toJson(
     : text;
 }
 
+const isUnsafeInteger = (value: unknown): value is number =>
+  Number.isInteger(value) && !Number.isSafeInteger(value);
+
 /** Deeper values, and those with cycles, are not called plain. */
 const PLAIN_DEPTH_MAX = 32;
 
 /** Whether JSON.stringify needs no replacer, which makes it much slower. */
 function isPlain(value: any, depth: number): boolean {
   const type = typeof value;
-  if (type === 'number') return Number.isFinite(value);
+  if (type === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER;
   if (type !== 'object') return type === 'string' || type === 'boolean';
   if (value === null) return true;
-  if (depth === PLAIN_DEPTH_MAX || value.toJSON || value[OPERATOR])
+  if (
+    depth === PLAIN_DEPTH_MAX ||
+    value.toJSON ||
+    value[OPERATOR] ||
+    value[STEP]
+  )
     return false;
   if (Array.isArray(value)) {
     for (const element of value) if (!isPlain(element, depth + 1)) return false;

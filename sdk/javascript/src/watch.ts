@@ -3,6 +3,7 @@
 
 import type { Feed } from './feed.js';
 import { LONG_POLL_MAX } from './request.js';
+import type { Schema } from './schema.js';
 import type { IsAny } from './types.js';
 import { Item } from './values.js';
 
@@ -19,8 +20,8 @@ export class Change<T = any> extends Item<T> {
   readonly transaction?: { id: string; changes: number };
 
   /** @internal */
-  constructor(json: any) {
-    super(json);
+  constructor(json: any, schema?: Schema) {
+    super(json, schema);
     this.kind = json.kind;
     this.writtenAt = json.written_at && new Date(json.written_at);
     this.transaction = json.transaction;
@@ -51,6 +52,7 @@ export class Watch<T = any> implements AsyncIterableIterator<ChangeOf<T>> {
      * restart, `watch(prefix, { after: cursor })` continues there. The last
      * changes may be repeated. */
     public cursor: string,
+    private readonly schema?: Schema,
   ) {}
 
   [Symbol.asyncIterator](): this {
@@ -59,7 +61,7 @@ export class Watch<T = any> implements AsyncIterableIterator<ChangeOf<T>> {
 
   async next(): Promise<IteratorYieldResult<ChangeOf<T>>> {
     while (this.page.length === 0) await this.poll(LONG_POLL_MAX);
-    const value = new Change(this.page.pop()) as ChangeOf<T>;
+    const value = new Change(this.page.pop(), this.schema) as ChangeOf<T>;
     if (this.page.length === 0) this.cursor = this.nextCursor;
     return { done: false, value };
   }

@@ -27,6 +27,7 @@ from typing import (
     Iterable,
     Iterator,
     List,
+    Mapping,
     Optional,
     Protocol,
     Tuple,
@@ -73,6 +74,7 @@ from ._patches import (
 )
 from ._session import Sessions
 from ._stats import Stats
+from ._update import UpdateOptions
 from ._values import Duration, Item, Key, V
 from ._watch import Change, Watch
 
@@ -369,3 +371,20 @@ class Transaction(_transaction.BaseTransaction):
         return self._call(lambda: self._run.get(_commit.gets_of(items)))
 
     get_many.__doc__ = _aio.Transaction.get_many.__doc__
+
+    def update(
+        self,
+        table: Table[V],
+        key: Key,
+        change: Callable[[Optional[Item[V]]], Optional[V]],
+        *,
+        ttl: Optional[Duration] = None,
+        indexes: Optional[Mapping[str, Any]] = None,
+        content_type: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        as_put: bool = False,
+    ) -> Optional[V]:
+        options = UpdateOptions(ttl, indexes, content_type, partition_key, as_put)
+        return self._call(lambda: self._update(table, key, change, options))
+
+    update.__doc__ = _aio.Transaction.update.__doc__

@@ -22,7 +22,7 @@ from typing import (
     TypeVar,
 )
 
-from . import _errors, _types
+from . import _errors
 from ._errors import Error
 from ._map import TableLayout
 from ._operation import Operation
@@ -31,7 +31,7 @@ from ._pool import is_from_signal_handler
 from ._reply import Reply
 from ._request import Request, table_path
 from ._response import parse_results
-from ._values import Duration, Key, V, encode, ttl_text
+from ._values import JSON, Duration, Key, V, encode, to_json, ttl_text
 
 if TYPE_CHECKING:
     from .asyncio import Table
@@ -105,7 +105,8 @@ class Batch(Generic[V]):
     ) -> B:
         stored: Any = value
         if (model := self.table._model) is not None:
-            stored = _types.write(model, value, model.__name__)
+            stored = to_json(model.write(value, model.name))
+            content_type = content_type or JSON
         data, content_type = encode(stored, content_type)
         operation = Operation(
             "put",

@@ -15,6 +15,7 @@ from ._response import parse_page
 from ._values import Item, V
 
 if TYPE_CHECKING:
+    from ._mapper import Mapper
     from .asyncio import Table
 
 Entry = Tuple[str, Item[Any]]  # with the text by which it is sorted
@@ -56,7 +57,7 @@ class Live(Generic[V]):
         table: Table[V],
         path: str,
         routing_key: Optional[bytes],
-        model: Optional[type],
+        model: Optional[Mapper],
         descending: bool,
     ) -> None:
         self._table = table

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import base64
-from typing import Any, Callable, Dict, Optional, Tuple
+from typing import TYPE_CHECKING, Any, Callable, Dict, Optional, Tuple
 
 from . import _errors
 from ._filters import check_text
@@ -20,6 +20,9 @@ from ._values import (
     quoted,
     to_json,
 )
+
+if TYPE_CHECKING:
+    from ._mapper import Mapper
 
 _LINE_MAX = 16 << 20  # servers refuse a larger batch
 
@@ -39,7 +42,7 @@ class Operation:
     )
     number = 0
     patch: Optional[Tuple[str, str]] = None
-    model: Optional[type] = None
+    model: Optional[Mapper] = None
     _line = b""
 
     def __init__(

@@ -3,13 +3,26 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timezone
 from decimal import Decimal
-from typing import Any, Dict, List, Mapping, Optional, Sequence, Tuple, Union, overload
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Dict,
+    List,
+    Mapping,
+    Optional,
+    Sequence,
+    Tuple,
+    Union,
+    overload,
+)
 
-from . import _types
-from ._errors import InvalidRequest, WrongType
+from ._errors import InvalidRequest
+from ._merge import Members
 from ._values import Operator, PatchStep, data_json, refuse_operators
+
+if TYPE_CHECKING:
+    from ._mapper import Mapper
 
 Patch = Union[Mapping[str, Any], Sequence[Any]]
 Number = Union[int, float, Decimal]
@@ -19,10 +32,11 @@ PATCH_TYPES = {
     "patch": "application/json-patch+json",
 }
 
-NOW = Operator("set", None)
+NOW = Operator("now", None)
 """The time of the server, as text in UTC such as 2027-01-05T11:33:47.120Z."""
 
 _TAKE_NOW = ("set", "default", "min", "max")
+_TAKE_ELEMENTS = ("append", "union", "without")
 
 
 @overload
@@ -40,7 +54,7 @@ def increment(path: str, by: Number = 1) -> List[Dict[str, Any]]:
     ...
 
 
-def increment(path: Any = None, by: Number = 1) -> Any:
+def increment(path: Any = ..., by: Number = 1) -> Any:
     """Adds to a number, exactly. A missing member counts as 0:
 
         table.patch("t1", {"replies": kvs.increment(1), "status": "open"})
@@ -50,8 +64,10 @@ def increment(path: Any = None, by: Number = 1) -> Any:
 
         table.patch("t1", [kvs.increment("/edits"), {"op": "remove", "path": "/draft"}])
     """
+    if path is None or by is None:
+        raise InvalidRequest("the amount is None. To add 1, leave it out")
     if not isinstance(path, str):
-        return Operator("increment", by if path is None else path)
+        return Operator("increment", by if path is ... else path)
     return [PatchStep(op="increment", path=path, value=by)]
 
 
@@ -61,7 +77,7 @@ def exactly(value: Any) -> Operator:
 
 
 def if_missing(value: Any) -> Operator:
-    """Stores the value, which may be NOW, unless the member exists."""
+    """Stores the value, which may be NOW, if the member is missing or None."""
     return Operator("default", value)
 
 
@@ -90,16 +106,50 @@ def without(*elements: Any) -> Operator:
     return Operator("without", list(elements))
 
 
-def encode_patch(patch: Patch, model: Optional[type]) -> Tuple[str, str]:
+class Field:
+    """What a patch may do to a member. Without a type, it may do anything."""
+
+    @property
+    def is_record(self) -> bool:
+        return False
+
+    def member(self, name: Any) -> Tuple[Any, Field]:
+        """Returns the name under which a part is stored, and its field."""
+        return name, self
+
+    def default(self) -> Any:
+        """Returns what the program reads if the member is missing."""
+        return None
+
+    def takes_null(self) -> bool:
+        """Whether None must be stored, because removing would not read as None."""
+        return False
+
+    def value(self, value: Any) -> Any:
+        return value
+
+    def amount(self, amount: Any) -> Any:
+        return amount
+
+    def elements(self, elements: List[Any]) -> Any:
+        return elements
+
+    def check_now(self) -> None:
+        """Raises WrongType unless the member can hold a time."""
+
+
+def encode_patch(patch: Patch, model: Optional[Mapper]) -> Tuple[str, str]:
     """Returns the kind of a patch, which is a key of PATCH_TYPES, and its JSON."""
     steps: List[Any] = []
     if isinstance(patch, PatchStep):
         refuse_operators(patch)
     if isinstance(patch, Mapping):
-        plain = _divide(patch, model or Any, _types.name_of(model), "", steps)
-        if not steps:
+        parts = _Parts()
+        plain = parts.divide(patch, _field_of(model), "")
+        if not parts.defaults and not parts.steps:
             return "merge", data_json(plain)
-        steps[:0] = [{"op": "merge", "path": "", "value": plain}] if plain else []
+        merge = [{"op": "merge", "path": "", "value": plain}] if plain else []
+        steps = parts.defaults + merge + parts.steps
     elif isinstance(patch, (list, tuple)):
         for step in patch:
             steps += step if isinstance(step, list) else [step]
@@ -112,41 +162,74 @@ def encode_patch(patch: Patch, model: Optional[type]) -> Tuple[str, str]:
     return "patch", data_json(steps)
 
 
-def _divide(
-    merge: Mapping[str, Any], kind: Any, place: str, path: str, steps: List[Any]
-) -> Dict[str, Any]:
-    """Returns the plain members of a merge patch for a value of this type, and adds a
-    step for each operator."""
-    plain: Dict[str, Any] = {}
-    for name, value in merge.items():
-        member, may_be_removed = _types.member_kind(kind, name, place)
-        field, count = f"{place}.{name}", len(steps)
-        if isinstance(value, Operator):
-            steps.append(_step_of(value, member, field, _pointer(path, name)))
-        elif isinstance(value, Mapping) and not isinstance(value, PatchStep):
-            rest = _divide(value, member, field, _pointer(path, name), steps)
-            if rest or len(steps) == count:  # an operator creates its parents itself
-                plain[name] = rest
-        elif value is not None:
-            plain[name] = _types.write(member, value, field)
-        elif may_be_removed:
-            plain[name] = None
+def _field_of(model: Optional[Mapper]) -> Field:
+    if model is None:
+        return Field()
+    from ._fields import TypedField  # it needs pydantic
+
+    return TypedField(model, model.name)
+
+
+class _Parts:
+    """What a merge patch cannot express. `defaults` let it start from what the program
+    reads, and `steps` follow it."""
+
+    def __init__(self) -> None:
+        self.defaults: List[Any] = []
+        self.steps: List[Any] = []
+
+    def divide(self, merge: Mapping[Any, Any], owner: Field, parent: str) -> Any:
+        """Returns the plain members, and adds steps for the others."""
+        plain: Dict[Any, Any] = {}
+        for given, value in merge.items():
+            name, field = owner.member(given)
+            path, count = _pointer(parent, name), len(self.steps)
+            if isinstance(value, Operator):
+                self._add_operator(value, field, path)
+            elif isinstance(value, Mapping) and not isinstance(value, PatchStep):
+                self._add_default(field, path)
+                rest = self.divide(value, field, path)
+                if rest or len(self.steps) == count:  # a step creates its parents
+                    plain[name] = rest
+            elif value is None and not field.takes_null():
+                plain[name] = None
+            elif isinstance(stored := field.value(value), Members) or stored is None:
+                self._assign(stored, field, path)
+            else:
+                plain[name] = stored
+        return plain
+
+    def _assign(self, stored: Any, field: Field, path: str) -> None:
+        """Sets the fields of a record one by one, so that other members stay."""
+        if not field.is_record or not stored:
+            self.steps.append({"op": "set", "path": path, "value": stored})
+            return
+        for name, member in stored.items():
+            self._assign(member, field.member(name)[1], _pointer(path, name))
+
+    def _add_default(self, field: Field, path: str) -> None:
+        if (default := field.default()) is not None:
+            self.defaults.append({"op": "default", "path": path, "value": default})
+
+    def _add_operator(self, operator: Operator, field: Field, path: str) -> None:
+        op, value = operator.op, operator.value
+        if op == "now":
+            op, value = "set", operator
+        if op not in ("set", "default"):
+            self._add_default(field, path)
+        step: Dict[str, Any] = {"op": op, "path": path}
+        if isinstance(value, Operator) and value.op == "now" and op in _TAKE_NOW:
+            field.check_now()
+            step["now"] = True
+        elif op == "increment":
+            step["value"] = field.amount(value)
+        elif op in _TAKE_ELEMENTS:
+            step["value"] = field.elements(value)
         else:
-            raise WrongType(f"{field} is required, so None cannot remove it")
-    return plain
+            step["value"] = field.value(value)
+        self.steps.append(step)
 
 
 def _pointer(path: str, name: Any) -> str:
     text = name if isinstance(name, str) else data_json(name)  # as the encoder does
     return path + "/" + text.replace("~", "~0").replace("/", "~1")
-
-
-def _step_of(operator: Operator, kind: Any, field: str, path: str) -> Dict[str, Any]:
-    step: Dict[str, Any] = {"op": operator.op, "path": path}
-    if operator is NOW or (operator.value is NOW and operator.op in _TAKE_NOW):
-        try:
-            _types.write(kind, "", field)
-        except WrongType:
-            _types.write(kind, datetime.now(timezone.utc), field)
-        return step | {"now": True}
-    return step | {"value": _types.write(kind, operator.value, field)}

@@ -10,8 +10,7 @@ from decimal import Decimal
 from typing import Any, Dict, List, Union
 
 from ._errors import InvalidRequest
-from ._types import time_text
-from ._values import text_bytes, to_json
+from ._values import text_bytes, time_text, to_json
 
 Parameters = Dict[str, Union[bytes, List[bytes]]]
 

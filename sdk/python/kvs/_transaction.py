@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import copy
 import secrets
 import time
 from typing import (
@@ -18,6 +17,7 @@ from typing import (
     Dict,
     Iterable,
     List,
+    Mapping,
     Optional,
     Set,
     Tuple,
@@ -30,7 +30,8 @@ from ._commit import RESERVE_SECONDS, Commit, Name, Step, Writes, batch_in, gets
 from ._errors import Error
 from ._reply import REPEAT_ADVICE
 from ._response import Row
-from ._values import Item, Key
+from ._update import Update, UpdateOptions
+from ._values import Duration, Item, Key
 
 if TYPE_CHECKING:
     from ._commit import AnyTable
@@ -62,6 +63,7 @@ class Run:
         self._is_over = False
         self._running: Set[object] = set()  # the calls that the function has begun
         self._last_changes: Dict[Name, Step] = {}
+        self._last_touches: Dict[Name, Step] = {}  # those after the last change
         # These items are of one moment. The function has seen those in `_used`.
         self._known: Dict[Name, Tuple[Step, Optional[Item[Any]]]] = {}
         self._used: Dict[Name, None] = {}
@@ -100,8 +102,16 @@ class Run:
         if self._is_over:
             raise _errors.InvalidRequest("the function of this transaction has ended")
         self.named[step.name] = step.with_kind("get")
-        if step.operation.kind not in ("get", "check", "touch"):
+        if step.operation.kind == "touch":
+            self._last_touches[step.name] = step
+        elif not step.operation.only_reads:
             self._last_changes[step.name] = step
+            self._last_touches.pop(step.name, None)
+
+    def writes_to(self, name: Name) -> List[Step]:
+        """Returns the writes that have given an item its present state."""
+        lasts = self._last_changes.get(name), self._last_touches.get(name)
+        return [write for write in lasts if write is not None]
 
     async def _read_ahead(self, gets: List[Step]) -> None:
         """Reads and reserves the items of earlier runs."""
@@ -143,10 +153,10 @@ class Run:
         others = {get.name: get for get in gets if get.name not in own}
         await self._fetch([g for g in others.values() if g.name not in self._known])
         self._used.update(dict.fromkeys(others))
-        # The function may change the value of an item that it is given.
+        items = [own[g.name] if g.name in own else self._known[g.name][1] for g in gets]
+        # Each get has a value of its own, with the type of its own table.
         return [
-            copy.copy(own[get.name] if get.name in own else self._known[get.name][1])
-            for get in gets
+            item and Item(item._row, get.table._model) for get, item in zip(gets, items)
         ]
 
     async def _fetch(self, gets: List[Step]) -> None:
@@ -329,6 +339,24 @@ class BaseTransaction(Writes):
         get = Step.of(batch_in(table).get(key, partition_key=partition_key))
         return (await self._run.get([get]))[0]
 
+    async def _update(
+        self,
+        table: AnyTable,
+        key: Key,
+        change: Callable[[Optional[Item[Any]]], Optional[T]],
+        options: UpdateOptions,
+    ) -> Optional[T]:
+        old = await self._get(table, key, options.partition_key)
+        update = Update(old, options)
+        value = change(old)
+        if value is None:
+            return None
+        write = update.put(batch_in(table).table, key, value)
+        for earlier in self._run.writes_to(Step.of(write).name) if old else []:
+            update.follow(write.operations[0], earlier.operation)
+        self._append(write)
+        return value
+
 
 class Transaction(BaseTransaction):
     """What the function of `client.transaction` reads and writes with. The methods are
@@ -364,3 +392,20 @@ class Transaction(BaseTransaction):
         """Gets several items in one request: get_many([(users, "u1"), (carts, "u1")]).
         For an item with a partition key, pass table.within(partition_key)."""
         return self._call(lambda: self._run.get(gets_of(items)))
+
+    def update(
+        self,
+        table: AnyTable,
+        key: Key,
+        change: Callable[[Optional[Item[Any]]], Optional[T]],
+        *,
+        ttl: Optional[Duration] = None,
+        indexes: Optional[Mapping[str, Any]] = None,
+        content_type: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        as_put: bool = False,
+    ) -> Coroutine[Any, Any, Optional[T]]:
+        """Gets the item, and puts what `change` makes of it. Unlike `put`, it keeps all
+        that Table.update keeps, such as members that the type does not declare."""
+        options = UpdateOptions(ttl, indexes, content_type, partition_key, as_put)
+        return self._call(lambda: self._update(table, key, change, options))

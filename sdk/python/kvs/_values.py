@@ -4,11 +4,13 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
+import enum
 import functools
 import json
 import os
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import (
     TYPE_CHECKING,
@@ -21,9 +23,12 @@ from typing import (
     TypeVar,
     Union,
 )
+from uuid import UUID
 
-from . import _types
 from ._errors import InvalidRequest
+
+if TYPE_CHECKING:
+    from ._mapper import Mapper
 
 V = TypeVar("V")  # the values of a table
 Key = Union[str, bytes]
@@ -53,6 +58,49 @@ class Operator:
         self.value = value
 
 
+def time_text(time: datetime) -> str:
+    """Returns text that sorts by time, in the form in which servers store NOW."""
+    if time.utcoffset() is None:
+        raise InvalidRequest(
+            f"{time!r} has no time zone: use, for example, datetime.now(timezone.utc)"
+        )
+    digits = "microseconds" if time.microsecond % 1000 else "milliseconds"
+    return time.astimezone(timezone.utc).isoformat(timespec=digits)[:-6] + "Z"
+
+
+def load_mapper(model: Any) -> Mapper:
+    """Imports pydantic, which only tables with a type need."""
+    try:
+        import pydantic
+    except ImportError:
+        version = "0.0"
+    else:
+        version = str(pydantic.VERSION)
+    if tuple(map(int, version.split(".")[:2])) < (2, 10):
+        raise ImportError(
+            "a table with a type needs pydantic 2.10 or later: "
+            "pip install 'pydantic>=2.10'"
+        )
+    from ._mapper import mapper_of
+
+    return mapper_of(model)
+
+
+def _field_json(value: Any) -> Any:
+    """Converts a field of a dataclass for a table without a type."""
+    if isinstance(value, enum.Enum):
+        return value.value
+    if isinstance(value, (date, UUID)) and not isinstance(value, datetime):
+        return str(value)
+    if isinstance(value, PatchStep):
+        refuse_operators(value)
+    if isinstance(value, dict):
+        return {_field_json(name): _field_json(part) for name, part in value.items()}
+    if isinstance(value, (list, tuple, set, frozenset)):
+        return list(map(_field_json, value))
+    return value
+
+
 def _convert(value: Any) -> Any:
     """Returns what to write for an object that JSON does not have."""
     if isinstance(value, Operator):
@@ -65,9 +113,12 @@ def _convert(value: Any) -> Any:
     if isinstance(value, Decimal):
         raise ValueError(f"{value} cannot be stored as JSON")
     if isinstance(value, datetime):
-        return _types.time_text(value)
-    if _types.is_record(type(value)):
-        return _types.write(type(value), value, type(value).__name__)
+        return time_text(value)
+    if hasattr(type(value), "__pydantic_serializer__"):
+        return load_mapper(type(value)).write(value, type(value).__name__)
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        fields = dataclasses.fields(value)
+        return {f.name: _field_json(getattr(value, f.name)) for f in fields}
     raise TypeError(
         f"an object of type {type(value).__name__} cannot be stored as JSON"
     )
@@ -144,7 +195,7 @@ class Item(Generic[V]):
     indexes             its entries in secondary indexes; not set by `get`
     """
 
-    def __init__(self, row: Dict[str, Any], model: Optional[type] = None) -> None:
+    def __init__(self, row: Dict[str, Any], model: Optional[Mapper] = None) -> None:
         """`row` is from _response.py. A member is converted when it is first used."""
         self._row = row
         self._model = model
@@ -185,8 +236,7 @@ class Item(Generic[V]):
         row = self._row
         value: Any = None
         if self._model is not None and self.data is not None:
-            place = f"in the item {self.key!r}, {self._model.__name__}"
-            value = _types.read(self._model, plain_of(self), place)
+            value = self._read_as(self._model)
         elif "data" in row and "key" in row:  # a key that is text is not a long one
             data, kind = row["data"], row["content_type"]
             value = from_json(data) if kind == JSON else decode(data, kind or "")
@@ -194,16 +244,14 @@ class Item(Generic[V]):
             value = decode(data, self.content_type)
         return value  # type: ignore[no-any-return]
 
+    def _read_as(self, model: Mapper) -> Any:
+        data, place = without_long_key(self) or b"", f"in the item {self.key!r}, "
+        if value_kind(self.content_type) == "json":
+            return model.parse(data, place + model.name)
+        return model.read(decode(data, self.content_type), place + model.name)
+
     def __repr__(self) -> str:
         return f"Item({self.key!r}, {self.value!r}, version={self.version!r})"
-
-
-def plain_of(item: Item[Any]) -> Any:
-    """Returns the value in the form that _types.py converts."""
-    data = without_long_key(item) or b""
-    if value_kind(item.content_type) == "json":
-        return exact_json(data)
-    return decode(data, item.content_type)
 
 
 def without_long_key(item: Item[Any]) -> Optional[bytes]:

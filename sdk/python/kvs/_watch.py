@@ -5,13 +5,16 @@ from __future__ import annotations
 
 from collections import deque
 from datetime import datetime
-from typing import Any, Deque, Dict, Generic, Optional
+from typing import TYPE_CHECKING, Any, Deque, Dict, Generic, Optional
 
 from ._blocking import run
 from ._feed import Feed
 from ._request import LONG_POLL_MAX
 from ._response import Row
 from ._values import Item, V, lazy, time_of
+
+if TYPE_CHECKING:
+    from ._mapper import Mapper
 
 
 class Change(Item[V]):
@@ -25,7 +28,7 @@ class Change(Item[V]):
                 and the number of its "changes" in this table; otherwise None
     """
 
-    def __init__(self, row: Dict[str, Any], model: Optional[type]) -> None:
+    def __init__(self, row: Dict[str, Any], model: Optional[Mapper]) -> None:
         self._row = row
         self._model = model
         self.kind: str = row["kind"]
@@ -51,7 +54,7 @@ class Watch(Generic[V]):
             repeated
     """
 
-    def __init__(self, feed: Feed, model: Optional[type]) -> None:
+    def __init__(self, feed: Feed, model: Optional[Mapper]) -> None:
         self.cursor = feed.cursor
         self._feed = feed
         self._model = model

@@ -22,6 +22,7 @@ import re
 import ssl
 import time
 from typing import (
+    TYPE_CHECKING,
     Any,
     AsyncIterator,
     Awaitable,
@@ -41,7 +42,7 @@ from typing import (
 )
 from urllib.parse import quote
 
-from . import _commit, _errors, _indexes, _pages, _types
+from . import _commit, _errors, _indexes, _pages
 from ._batch import Batch as Batch
 from ._commit import Operations as Operations
 from ._feed import Feed
@@ -59,13 +60,7 @@ from ._streams import StreamPool
 from ._token import Token
 from ._transaction import Run, run_function
 from ._transaction import Transaction as Transaction
-from ._update import (
-    encode_keeping,
-    encode_like,
-    encode_typed,
-    inherit,
-    remember_numbers,
-)
+from ._update import Update, UpdateOptions
 from ._values import (
     Duration,
     Item,
@@ -74,11 +69,15 @@ from ._values import (
     decode,
     encode_body,
     key_bytes,
+    load_mapper,
     milliseconds,
     seconds,
     ttl_text,
 )
 from ._watch import Watch as Watch
+
+if TYPE_CHECKING:
+    from ._mapper import Mapper
 
 T = TypeVar("T")
 
@@ -189,8 +188,10 @@ class Client:
         """Returns a Table for reading and writing items. Does not check that it exists.
         The options apply to all calls made with it:
 
-        model    a dataclass or TypedDict. Values are then objects of that type, and one
-                 that does not fit raises WrongType. Selections remain dicts
+        model    a dataclass, a TypedDict, a model of pydantic, or any other type that
+                 pydantic knows. Values are then objects of that type, and one that does
+                 not fit, or would not be read back equal, raises WrongType. Selections
+                 remain dicts. It needs pydantic 2.10 or later
         timeout  default: the client's timeout
         read     "committed" is the default. "uncommitted" returns the leader's latest
                  value even if it is not replicated yet. "any" reads from any replica:
@@ -198,10 +199,8 @@ class Client:
         acks     what a write waits for: "none", "leader" or "all"; default: the table's
                  setting
         """
-        if model is not None and not _types.is_record(model):
-            raise TypeError(f"expected a dataclass or a TypedDict, not {model!r}")
         table: Table[Any] = Table(self.calls, name, seconds(timeout), read, acks)
-        table._model = model
+        table._model = None if model is None else load_mapper(model)
         return table
 
     async def transaction(
@@ -355,7 +354,7 @@ class Table(Generic[V]):
         self.acks = acks
         self._read = read
         self._partition_key: Optional[bytes] = None
-        self._model: Optional[type] = None
+        self._model: Optional[Mapper] = None
 
     def __repr__(self) -> str:
         return f"<kvs table {self.name!r}>"
@@ -499,41 +498,20 @@ class Table(Generic[V]):
         give_up_at = time.monotonic() + self.timeout * 2 / 3
         deadline = self._deadline()
         read = self._place(Operation("get", key, partition_key))
+        options = UpdateOptions(ttl, indexes, content_type, partition_key, as_put)
         while True:
             reply = await self._until(deadline)._send_alone(read, envelope=True)
             old = None if reply is None else Item[V](reply.value, self._model)
-            numbers = remember_numbers(old)
+            update = Update(old, options)
             began = time.monotonic()
             value = change(old)
             deadline += time.monotonic() - began
             if value is None:
                 return None
-            if self._model is not None:
-                data, new_type = encode_typed(
-                    self._model, None if as_put else old, value
-                )
-                new_type = content_type or new_type
-            elif old is None or as_put or content_type is not None:
-                data, new_type = encode_keeping(numbers, value, content_type)
-            else:
-                data, new_type = encode_like(old, numbers, value)
-            table = self._until(deadline)
-            table._model = None  # the value is encoded already
-            write = table.batch().put(
-                key,
-                data,
-                ttl=ttl,
-                if_absent=old is None,
-                if_version=old.version if old else None,
-                indexes=indexes,
-                content_type=new_type,
-                partition_key=partition_key,
+            write = update.put(self._until(deadline), key, value)
+            write.operations[0].members.update(
+                if_absent=old is None or None, if_version=old.version if old else None
             )
-            if reply is not None and not as_put:
-                layout = self.calls.current().map.tables.get(self.name)
-                inherit(
-                    write.operations[0], reply.value, layout.ttl_ms if layout else 0
-                )
             try:
                 await write.run_one(None)
                 return value

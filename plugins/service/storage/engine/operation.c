@@ -211,9 +211,11 @@ static size_t size_with(const struct batch *b, const struct record *r)
 static uint32_t op_add(struct partition *p, struct batch *b, struct write_op *op,
                        const struct item *it, struct kvs_arena *arena)
 {
+    /* Clients read JSON as a number. For Redis clients, it would be a document and no string. */
+    const char *type = p->conf.limits.is_database ? "text/plain" : "application/json";
     struct version_change v = {
         .success = it == NULL ? WRITE_CREATED : WRITE_REPLACED,
-        .parts = {.content_type = kvs_slice_str("text/plain"), .expires_at_ms = op->expires_at_ms}};
+        .parts = {.content_type = kvs_slice_str(type), .expires_at_ms = op->expires_at_ms}};
     char room[KVS_KEY_SIZE_MAX];
     int64_t sum = 0;
 

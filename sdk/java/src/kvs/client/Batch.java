@@ -58,7 +58,7 @@ public final class Batch {
      * @return this batch
      */
     public Batch put(String key, Object value, Option... more) {
-        return append(Operation.put(key, value, Kind.PUT.parse(more)));
+        return append(Operation.put(key, value, table.place(Kind.PUT.parse(more))));
     }
 
     /**

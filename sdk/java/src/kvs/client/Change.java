@@ -26,9 +26,9 @@ public record Change(String kind, Item item, Instant writtenAt, Group transactio
         }
     }
 
-    static Change of(Map<String, Object> json) {
+    static Change of(Map<String, Object> json, Mapper mapper) {
         Object group = json.get("transaction");
-        return new Change((String) json.get("kind"), Item.of(json),
+        return new Change((String) json.get("kind"), Item.of(json, mapper),
                 Item.time(json.get("written_at")),
                 group == null ? null : Group.of(Json.object(group)));
     }

@@ -11,6 +11,7 @@ import java.util.concurrent.Executors;
 import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
+import kvs.client.KvsException.Outcome;
 import kvs.client.KvsException.Reason;
 import kvs.client.Options.Name;
 
@@ -45,12 +46,13 @@ public final class Client implements AutoCloseable {
      *
      * @param endpoints one or more servers of the cluster, separated by commas
      * @param options token, tokenFile, caFile, tls, timeout, tryTimeout, retriesPerSecond,
-     *         maxAnswer
+     *         maxAnswer, Jackson.mapper
      * @return the client
      */
     public static Client connect(String endpoints, Option... options) {
         Options settings = Options.parse("connect", options, Name.TOKEN, Name.TOKEN_FILE, Name.TLS,
-                Name.TIMEOUT, Name.TRY_TIMEOUT, Name.RETRIES_PER_SECOND, Name.MAX_ANSWER);
+                Name.TIMEOUT, Name.TRY_TIMEOUT, Name.RETRIES_PER_SECOND, Name.MAX_ANSWER,
+                Name.MAPPER);
         return new Client(new Session(endpoints, settings));
     }
 
@@ -70,12 +72,15 @@ public final class Client implements AutoCloseable {
      * Gives access to the items of a table. Does not check that it exists.
      *
      * @param name of the table
-     * @param options for all calls made with it: timeout, read, acks
+     * @param options for all calls made with it: timeout, read, acks, Jackson.mapper
      * @return the table
      */
     public Table table(String name, Option... options) {
-        Options given = Options.parse("table", options, Name.TIMEOUT, Name.READ, Name.ACKS);
-        return new Table(session, name, given.timeoutOr(session.timeout), given.read, given.acks);
+        Options given =
+                Options.parse("table", options, Name.TIMEOUT, Name.READ, Name.ACKS, Name.MAPPER);
+        Mapper mapper = given.mapper == null ? session.mapper : given.mapper;
+        return new Table(session, name, given.timeoutOr(session.timeout), given.read, given.acks,
+                mapper, null);
     }
 
     /**
@@ -126,17 +131,22 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Creates a table, unless it already exists. An existing table keeps its settings, and needs no
-     * administrator's token.
+     * Creates a table, unless it already exists with these settings. Then the call needs no
+     * administrator's token. The numbers of partitions and replicas may differ, and the table may
+     * have further indexes.
      *
      * @param name of the table
      * @param settings as in POST /v1/tables: partitions, replication_factor, ttl and so on.
      *         "indexes" maps names to the path of the indexed member in JSON values, such as
      *         "/customer" or "/total:number". With the path "", {@link Table#put} specifies the
      *         values to index. {@link Table#addIndex} has more forms
+     * @param options ifAbsent: an existing table is no error, whatever its settings are
      * @return the settings in effect
+     * @throws KvsException CONFLICT if the table exists with other settings
      */
-    public Map<String, Object> createTable(String name, Map<String, ?> settings) {
+    public Map<String, Object> createTable(
+            String name, Map<String, ?> settings, Option... options) {
+        Options given = Options.parse("createTable", options, Name.IF_ABSENT);
         String path = table(name).path();
         Map<String, Object> body = new LinkedHashMap<>(settings);
         body.put("name", name);
@@ -149,12 +159,23 @@ public final class Client implements AutoCloseable {
             if (!refusal.code.equals("already_exists") && !refusal.code.equals("forbidden")) {
                 throw refusal;
             }
-            try {
-                return Json.object(request("GET", path, null));
-            } catch (KvsException e) {
-                boolean isAbsent = e.reason == Reason.NOT_FOUND || e.reason == Reason.ACCESS_DENIED;
-                throw isAbsent ? refusal : e;
+            Map<String, Object> found = describe(path, refusal);
+            String setting = given.ifAbsent ? null : TableSettings.findDifference(body, found);
+            if (setting == null) {
+                return found;
             }
+            String message = "the table " + name + " exists, but differs in '" + setting
+                    + "'. Change the table, or accept it as it is with ifAbsent()";
+            throw new KvsException(Reason.CONFLICT, message, "already_exists", Outcome.NOT_APPLIED);
+        }
+    }
+
+    private Map<String, Object> describe(String path, KvsException ifAbsent) {
+        try {
+            return Json.object(request("GET", path, null));
+        } catch (KvsException e) {
+            boolean isAbsent = e.reason == Reason.NOT_FOUND || e.reason == Reason.ACCESS_DENIED;
+            throw isAbsent ? ifAbsent : e;
         }
     }
 

@@ -45,8 +45,8 @@ final class Feed {
 
     private Part ask(String range, String cursor, long waitMs) {
         String more = range.isEmpty() ? "" : "&partitions=" + Values.escape(Values.bytesOf(range));
-        var source = new Pages.Source<>(
-                path + more, "after", table.partitionKey, Pages.listOf("changes", Change::of));
+        var source = new Pages.Source<>(path + more, "after", table.partitionKey,
+                Pages.listOf("changes", row -> Change.of(row, table.mapper)));
         Pages<Change> pages = new Pages<>(table, source, cursor);
         pages.poll(waitMs);
         return new Part(new ArrayList<>(pages.page), pages.nextCursor);

@@ -72,7 +72,7 @@ final class Indexes {
         }
     }
 
-    private static boolean isSame(Map<String, Object> index, Map<String, Object> found) {
+    static boolean isSame(Map<String, Object> index, Map<String, Object> found) {
         if (found == null) {
             return false;
         }

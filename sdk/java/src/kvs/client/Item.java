@@ -17,9 +17,16 @@ import java.util.Map;
  * @param version identifies the write that created it, such as "3-1042"
  * @param expiresAt null if it does not expire
  * @param indexes its entries in secondary indexes; not set by {@link Table#get}
+ * @param mapper for {@link #as}
  */
 public record Item(String key, String partitionKey, byte[] data, String contentType, String version,
-        Instant expiresAt, Map<String, Object> indexes) {
+        Instant expiresAt, Map<String, Object> indexes, Mapper mapper) {
+    /** Makes an item with the default mapper, for example in a test. */
+    public Item(String key, String partitionKey, byte[] data, String contentType, String version,
+            Instant expiresAt, Map<String, Object> indexes) {
+        this(key, partitionKey, data, contentType, version, expiresAt, indexes, Mapper.DEFAULT);
+    }
+
     /**
      * Decodes the value according to its content type.
      *
@@ -39,23 +46,28 @@ public record Item(String key, String partitionKey, byte[] data, String contentT
     }
 
     /**
-     * Decodes a JSON value as a record. A missing member is null, or an empty Optional.
+     * Decodes a JSON value with the mapper of its table. With the default one, a missing member is
+     * null, or an empty Optional.
      *
      * @param <T> the type of the value
-     * @param type a record whose components have the types of JSON, BigDecimal, Instant, a local
-     *         date or time, UUID, an enum, a record, or a List, Set, Map or Optional of these
+     * @param type a record, or any class that the mapper knows
      * @return the value; null if it was not requested
      * @throws KvsException INVALID_REQUEST if it does not fit. The message names the field
      */
     public <T> T as(Class<T> type) {
+        if (data == null) {
+            return null;
+        }
+        boolean isJson = Values.kindOf(contentType) == Values.Kind.JSON;
+        if (!isJson && type.isInstance(value())) {
+            return type.cast(value());
+        }
         String place = "in the item '" + key + "', " + type.getSimpleName();
-        return data == null ? null : type.cast(Records.read(type, plain(), place));
+        return mapper.read(isJson ? text() : Json.write(text()), type, place);
     }
 
-    /** Returns the value in the form that {@link Records} converts. */
-    Object plain() {
-        return Values.kindOf(contentType) == Values.Kind.JSON ? JsonReader.readExact(text())
-                                                              : value();
+    Item withMapper(Mapper other) {
+        return new Item(key, partitionKey, data, contentType, version, expiresAt, indexes, other);
     }
 
     /**
@@ -67,13 +79,13 @@ public record Item(String key, String partitionKey, byte[] data, String contentT
         return data == null ? null : new String(Values.withoutLongKey(this), UTF_8);
     }
 
-    static Item of(Map<String, Object> json) {
+    static Item of(Map<String, Object> json, Mapper mapper) {
         String key = keyOr(json, "key", "key_base64", ""); // "copied" has none
-        return of(json, key, keyOr(json, "partition_key", "partition_key_base64", key));
+        return of(json, key, keyOr(json, "partition_key", "partition_key_base64", key), mapper);
     }
 
     /** For a row from {@link Response} that lacks the keys. */
-    static Item of(Map<String, Object> json, String key, String partitionKey) {
+    static Item of(Map<String, Object> json, String key, String partitionKey, Mapper mapper) {
         byte[] data = (byte[]) json.get("data");
         String contentType = (String) json.getOrDefault("content_type", "");
         if (data == null && json.containsKey("json")) {
@@ -85,7 +97,7 @@ public record Item(String key, String partitionKey, byte[] data, String contentT
         String version = (String) json.getOrDefault("version", "");
         Instant expiresAt = time(json.get("expires_at"));
         Map<String, Object> indexes = Json.object(json.getOrDefault("indexes", Map.of()));
-        return new Item(key, partitionKey, data, contentType, version, expiresAt, indexes);
+        return new Item(key, partitionKey, data, contentType, version, expiresAt, indexes, mapper);
     }
 
     /** Converts ms, as a number or text. Returns null for null. */

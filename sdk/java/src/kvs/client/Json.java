@@ -39,21 +39,22 @@ public final class Json {
      * @return the text, without blanks
      */
     public static String write(Object value) {
-        return write(value, true);
+        return write(value, Mapper.DEFAULT, true);
     }
 
     /** Like {@link #write}, for what will be stored. */
-    static String writeData(Object value) {
-        return write(value, false);
+    static String writeData(Object value, Mapper mapper) {
+        return write(value, mapper, false);
     }
 
-    private static String write(Object value, boolean allowsOperators) {
+    private static String write(Object value, Mapper mapper, boolean allowsOperators) {
         StringBuilder out = new StringBuilder(128);
-        append(out, value, allowsOperators);
+        append(out, value, mapper, allowsOperators);
         return out.toString();
     }
 
-    private static void append(StringBuilder out, Object value, boolean allowsOperators) {
+    private static void append(
+            StringBuilder out, Object value, Mapper mapper, boolean allowsOperators) {
         if (value instanceof String text) { // the usual classes come first, for speed
             quote(out, text);
         } else if (value instanceof Long || value instanceof Integer) {
@@ -61,25 +62,34 @@ public final class Json {
         } else if (value instanceof Double number && Double.isFinite(number)) {
             out.append(number.doubleValue());
         } else if (value instanceof Map<?, ?> map) {
-            appendMap(out, map, allowsOperators);
+            appendMap(out, map, mapper, allowsOperators);
         } else if (value instanceof Iterable<?> list) {
             String separator = "";
             out.append('[');
             for (Object element : list) {
-                append(out.append(separator), element, allowsOperators);
+                append(out.append(separator), element, mapper, allowsOperators);
                 separator = ",";
             }
             out.append(']');
         } else if (value instanceof Object[] array) {
-            append(out, Arrays.asList(array), allowsOperators);
-        } else if (value instanceof Record) {
-            append(out, Records.write(value, null), allowsOperators);
+            append(out, Arrays.asList(array), mapper, allowsOperators);
+        } else if (isMapped(value, mapper)) {
+            out.append(mapper.writeChecked(value));
         } else {
             appendScalar(out, value);
         }
     }
 
-    private static void appendMap(StringBuilder out, Map<?, ?> map, boolean allowsOperators) {
+    /** Whether the mapper converts this value, and not this class. */
+    static boolean isMapped(Object value, Mapper mapper) {
+        boolean isContainer = value instanceof Map || value instanceof Iterable
+                || value instanceof Object[] || value instanceof byte[];
+        boolean isOwn = value == null || value instanceof Number || value instanceof Patch.Operator;
+        return !isContainer && !isOwn && !isScalar(value) && mapper.takes(value);
+    }
+
+    private static void appendMap(
+            StringBuilder out, Map<?, ?> map, Mapper mapper, boolean allowsOperators) {
         if (map instanceof Patch.Step && !allowsOperators) {
             throw KvsException.invalid("Patch.increment would be stored as data here: pass it to "
                     + "patch() as the whole patch, or in a List with the other steps of a JSON Patch");
@@ -87,7 +97,7 @@ public final class Json {
         int begin = out.append('{').length();
         map.forEach((name, member) -> {
             quote(out.length() > begin ? out.append(',') : out, String.valueOf(name));
-            append(out.append(':'), member, allowsOperators);
+            append(out.append(':'), member, mapper, allowsOperators);
         });
         out.append('}');
     }
@@ -105,8 +115,8 @@ public final class Json {
         } else {
             Object what = value instanceof Number ? value : value.getClass().getTypeName();
             throw KvsException.invalid(what
-                    + " cannot be stored as JSON: use a record, a Map, or the output"
-                    + " of a JSON mapper with contentType(..)");
+                    + " cannot be stored as JSON: use a record, a Map, or an ObjectMapper"
+                    + " of your own with Jackson.mapper(..)");
         }
     }
 

@@ -20,11 +20,11 @@ import kvs.client.Snapshot.Difference;
 public final class Live implements Iterable<Snapshot>, Iterator<Snapshot> {
     /** The item is null if it is not in the result. */
     private record Entry(String id, String sort, Item item) {
-        static Entry of(Map<String, Object> row) {
+        static Entry of(Map<String, Object> row, Mapper mapper) {
             String id = Objects.requireNonNull((String) row.get("id"), "a change has no id");
             Object item = row.get("item");
-            return new Entry(
-                    id, "" + row.get("sort"), item == null ? null : Item.of(Json.object(item)));
+            return new Entry(id, "" + row.get("sort"),
+                    item == null ? null : Item.of(Json.object(item), mapper));
         }
     }
 
@@ -36,8 +36,8 @@ public final class Live implements Iterable<Snapshot>, Iterator<Snapshot> {
     private boolean isFirst = true;
 
     Live(Table table, String path, byte[] routingKey, boolean isDescending) {
-        var source =
-                new Pages.Source<>(path, "after", routingKey, Pages.listOf("changes", Entry::of));
+        var source = new Pages.Source<>(path, "after", routingKey,
+                Pages.listOf("changes", row -> Entry.of(row, table.mapper)));
         pages = new Pages<>(table, source, "start");
         Comparator<Entry> ascending = Comparator.comparing(Entry::sort);
         order = isDescending ? ascending.reversed() : ascending;

@@ -70,7 +70,7 @@ final class Operation {
 
     static Operation put(String key, Object value, Options options) {
         Operation operation = new Operation(Kind.PUT, key, options);
-        operation.value = Values.encode(value, options.contentType);
+        operation.value = Values.encode(value, options.contentType, options.mapper);
         return operation;
     }
 
@@ -111,8 +111,9 @@ final class Operation {
             return value;
         }
         boolean isMerge = patch instanceof Map;
-        return Values.encode(
-                patch, isMerge ? "application/merge-patch+json" : "application/json-patch+json");
+        return Values.encode(patch,
+                isMerge ? "application/merge-patch+json" : "application/json-patch+json",
+                options.mapper);
     }
 
     /** Returns the operation as a line of a batch. */
@@ -129,8 +130,8 @@ final class Operation {
         return line;
     }
 
-    private static byte[] encode(Map<String, Object> members) {
-        return (Json.writeData(members) + "\n").getBytes(UTF_8);
+    private byte[] encode(Map<String, Object> members) {
+        return (Json.writeData(members, options.mapper) + "\n").getBytes(UTF_8);
     }
 
     /**
@@ -183,11 +184,11 @@ final class Operation {
         switch (kind) {
             case GET:
                 Object item = response.containsKey("data") ? response : response.get("item");
-                return Optional.of(Item.of(Json.object(item), key, partitionKey()));
+                return Optional.of(Item.of(Json.object(item), key, partitionKey(), options.mapper));
             case PUT:
                 return Objects.requireNonNull(writtenVersion, "it has no version");
             case PATCH:
-                return Optional.of(Item.of(response, key, partitionKey()));
+                return Optional.of(Item.of(response, key, partitionKey(), options.mapper));
             case ADD:
                 return Long.valueOf((String) response.get("value"));
             default:

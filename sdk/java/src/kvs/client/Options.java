@@ -30,6 +30,7 @@ final class Options {
         IF_VERSION("ifVersion"),
         INDEXES("indexes"),
         LIMIT("pageSize"),
+        MAPPER("Jackson.mapper"),
         MAX_ANSWER("maxAnswer"),
         OF("statsOf"),
         ORDER("descending"),
@@ -120,6 +121,7 @@ final class Options {
     String read;
     String acks;
     boolean repeatable;
+    Mapper mapper; // Table.place also gives it to the options of each call
 
     /** Throws INVALID_REQUEST if an option is not among those that the method allows. */
     static Options parse(String method, Option[] given, Name... allowed) {
@@ -271,6 +273,9 @@ final class Options {
                 break;
             case LIMIT:
                 pageSize = ((Number) given).intValue();
+                break;
+            case MAPPER:
+                mapper = (Mapper) given;
                 break;
             case MAX_ANSWER:
                 maxAnswer = (int) given;

@@ -79,7 +79,7 @@ public final class Patch {
     }
 
     /**
-     * Stores a value unless the member exists.
+     * Stores a value if the member is missing or null.
      *
      * @param value any value, or NOW
      * @return the operator

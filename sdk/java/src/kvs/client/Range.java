@@ -107,7 +107,7 @@ final class Range {
         query.add("values", options.withValues ? null : false);
         query.add("limit", limit);
         return new Pages.Source<>(path + query, cursorParameter, options.partitionKey,
-                Pages.listOf("items", Item::of));
+                Pages.listOf("items", row -> Item.of(row, table.mapper)));
     }
 
     private Query query() {

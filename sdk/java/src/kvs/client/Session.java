@@ -8,6 +8,7 @@ import java.nio.file.Path;
 import java.security.SecureRandom;
 import java.util.Base64;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
@@ -23,6 +24,7 @@ final class Session {
     final ClusterMap map;
     final ConnectionPool pool;
     final long timeout;
+    final Mapper mapper;
     private final Long tryTimeout;
     private final Token token;
     private final MapLoader loader;
@@ -34,6 +36,7 @@ final class Session {
         map = new ClusterMap(endpoints);
         pool = new ConnectionPool(options.tls, options.maxAnswer);
         timeout = options.timeoutOr(10_000);
+        mapper = Objects.requireNonNullElse(options.mapper, Mapper.DEFAULT);
         tryTimeout = options.tryTimeout;
         token = new Token(options.authorization, options.tokenFile);
         budget = new Retry.Budget(options.retriesPerSecond);

@@ -48,13 +48,10 @@ public final class Table {
     final long timeout;
     final String acks;
     final String read;
+    final Mapper mapper;
     final byte[] partitionKey; // from within; or null
 
-    Table(Session session, String name, long timeout, String read, String acks) {
-        this(session, name, timeout, read, acks, null);
-    }
-
-    private Table(Session session, String name, long timeout, String read, String acks,
+    Table(Session session, String name, long timeout, String read, String acks, Mapper mapper,
             byte[] partitionKey) {
         if (!NAME.matcher(name).matches()) {
             String rule = "use up to 64 of a-z, 0-9, _ and -, beginning with a letter";
@@ -65,6 +62,7 @@ public final class Table {
         this.timeout = timeout;
         this.read = read;
         this.acks = acks;
+        this.mapper = mapper;
         this.partitionKey = partitionKey;
     }
 
@@ -78,7 +76,7 @@ public final class Table {
     public Table within(String key) {
         Options options = new Options();
         options.partitionKey = Values.keyBytes(key);
-        return new Table(session, name, timeout, read, acks, place(options).partitionKey);
+        return new Table(session, name, timeout, read, acks, mapper, place(options).partitionKey);
     }
 
     /**
@@ -140,7 +138,7 @@ public final class Table {
      * @return the item's new version
      */
     public String put(String key, Object value, Option... more) {
-        return (String) write(Operation.put(key, value, Kind.PUT.parseWithKey(more)));
+        return (String) write(Operation.put(key, value, place(Kind.PUT.parseWithKey(more))));
     }
 
     /**
@@ -179,8 +177,7 @@ public final class Table {
         long deadline = deadline();
         long giveUpAt = deadline - (deadline - Clock.now()) / 3; // a round needs some time
         while (true) {
-            Options options = Options.parse("update", more, Name.TTL, Name.PARTITION_KEY,
-                    Name.INDEXES, Name.CONTENT_TYPE, Name.AS_PUT);
+            Options options = Update.parse(this, more);
             Item old = withTimeout(deadline - Clock.now()).getWithIndexes(key, options);
             long began = Clock.now();
             Optional<T> value = change.apply(Optional.ofNullable(old));
@@ -188,8 +185,9 @@ public final class Table {
             if (value.isEmpty()) {
                 return value;
             }
-            long tableTtl = session.map.layout(name).ttlMs();
-            Operation put = Update.replacing(old, key, value.get(), options, tableTtl);
+            Operation put = Update.replacing(this, old, key, value.get(), options);
+            options.ifAbsent = old == null;
+            options.ifVersion = old == null ? null : old.version();
             try {
                 withTimeout(deadline - Clock.now()).write(put);
                 return value;
@@ -454,7 +452,7 @@ public final class Table {
         if (!ttl.matches()) {
             throw KvsException.invalid("a lock needs a ttl, because its holder may die");
         }
-        Table table = new Table(session, name, timeout, null, "all", partitionKey);
+        Table table = new Table(session, name, timeout, null, "all", mapper, partitionKey);
         long waitMs = options.timeoutOr(Long.MAX_VALUE);
         return Lock.acquire(table, key, options.value, Long.parseLong(ttl.group(1)), waitMs);
     }
@@ -474,11 +472,12 @@ public final class Table {
     }
 
     Table withTimeout(long ms) {
-        return new Table(session, name, ms, read, acks, partitionKey);
+        return new Table(session, name, ms, read, acks, mapper, partitionKey);
     }
 
     /** Gives the options of a call the partition key from {@link #within}. */
     Options place(Options options) {
+        options.mapper = mapper;
         if (partitionKey == null) {
             return options;
         }
@@ -527,7 +526,7 @@ public final class Table {
     private Item getWithIndexes(String key, Options options) {
         Operation get = new Operation(Kind.GET, key, options);
         Request request = itemRequest(get, new Query().add("format", "envelope"));
-        request.parser = Table::parseEnvelope;
+        request.parser = this::parseEnvelope;
         Reply reply = send(request);
         return reply == null ? null : (Item) reply.value;
     }
@@ -597,8 +596,8 @@ public final class Table {
         return reply;
     }
 
-    private static Reply parseEnvelope(Reply reply) {
-        reply.value = Item.of(reply.json());
+    private Reply parseEnvelope(Reply reply) {
+        reply.value = Item.of(reply.json(), mapper);
         return checkVersion(reply);
     }
 
@@ -609,7 +608,8 @@ public final class Table {
         Instant expiresAt = Item.time(reply.headers.get("kvs-expires-at"));
         // A patch has a body only with select.
         byte[] data = operation.kind == Kind.GET || reply.body.length > 0 ? reply.body : null;
-        return Optional.of(new Item(operation.key, operation.partitionKey(), data,
-                reply.contentType(), reply.version(), expiresAt, Map.of()));
+        return Optional.of(
+                new Item(operation.key, operation.partitionKey(), data, reply.contentType(),
+                        reply.version(), expiresAt, Map.of(), operation.options.mapper));
     }
 }

@@ -38,6 +38,7 @@ public final class Transaction extends Writes<Transaction> {
     private final Set<Object> used = new LinkedHashSet<>();
     private final List<Step> writes = new ArrayList<>();
     private final Map<Object, Step> lastChanges = new HashMap<>();
+    private final Map<Object, Step> lastTouches = new HashMap<>(); // those after the last change
     private Map<String, Object> logs = Map.of(); // how far they were committed at that moment
     private final String reservation = UUID.randomUUID().toString();
     private final Map<Object, Step> reserved = new LinkedHashMap<>();
@@ -78,6 +79,43 @@ public final class Transaction extends Writes<Transaction> {
         return call(() -> getAll(Step.getsOf(items)));
     }
 
+    /**
+     * Gets an item, and puts what {@code change} makes of it. Unlike {@link #put}, it keeps all
+     * that
+     * {@link Table#update} keeps, such as members that a record does not declare.
+     *
+     * @param <T> the type of the new value
+     * @param table of the item
+     * @param key of the item
+     * @param change returns the new value, or nothing to write nothing
+     * @param more ttl, partitionKey, indexes, contentType, asPut
+     * @return what {@code change} has returned
+     */
+    public <T> Optional<T> update(
+            Table table, String key, Function<Optional<Item>, Optional<T>> change, Option... more) {
+        Options options = Update.parse(table, more);
+        Options place = new Options();
+        place.partitionKey = options.partitionKey;
+        Step get = new Step(table, new Operation(Kind.GET, key, place));
+        return call(() -> {
+            Optional<Item> old = getAll(List.of(get)).get(0);
+            Optional<T> value = change.apply(old);
+            value.ifPresent(changed -> replace(get, old.orElse(null), changed, options));
+            return value;
+        });
+    }
+
+    private void replace(Step get, Item old, Object value, Options options) {
+        boolean hasOwnTtl = options.ttl != null;
+        Operation put = Update.replacing(get.table(), old, get.operation().key, value, options);
+        for (Map<Object, Step> lasts : List.of(lastChanges, lastTouches)) {
+            if (old != null && lasts.containsKey(get.name())) {
+                Update.follow(put, lasts.get(get.name()).operation(), hasOwnTtl);
+            }
+        }
+        write(new Step(get.table(), put));
+    }
+
     @Override
     Transaction append(Step step) {
         return call(() -> write(step));
@@ -97,8 +135,11 @@ public final class Transaction extends Writes<Transaction> {
     private Transaction write(Step step) {
         note(step);
         writes.add(step);
-        if (step.operation().kind != Kind.CHECK && step.operation().kind != Kind.TOUCH) {
+        if (step.operation().kind == Kind.TOUCH) {
+            lastTouches.put(step.name(), step);
+        } else if (step.operation().kind != Kind.CHECK) {
             lastChanges.put(step.name(), step);
+            lastTouches.remove(step.name());
         }
         return this;
     }
@@ -210,7 +251,9 @@ public final class Transaction extends Writes<Transaction> {
         List<Object> others = names.stream().filter(n -> !lastChanges.containsKey(n)).toList();
         fetch(others.stream().filter(name -> !known.containsKey(name)).distinct().toList());
         used.addAll(others);
-        return names.stream().map(this::itemOf).toList();
+        return gets.stream()
+                .map(get -> itemOf(get.name()).map(item -> item.withMapper(get.table().mapper)))
+                .toList();
     }
 
     private void fetch(List<Object> names) {

@@ -61,13 +61,17 @@ public final class Values {
 
     /** Everything except strings and bytes becomes JSON. The content type may be null. */
     static Encoded encode(Object value, String contentType) {
+        return encode(value, contentType, Mapper.DEFAULT);
+    }
+
+    static Encoded encode(Object value, String contentType, Mapper mapper) {
         Encoded encoded;
         if (value instanceof byte[] bytes) {
             encoded = new Encoded(bytes, "application/octet-stream");
         } else if (value instanceof CharSequence) {
             encoded = new Encoded(valueBytes(value.toString()), "text/plain; charset=utf-8");
         } else {
-            encoded = new Encoded(valueBytes(Json.writeData(value)), JSON);
+            encoded = new Encoded(valueBytes(Json.writeData(value, mapper)), JSON);
         }
         return contentType == null ? encoded : new Encoded(encoded.data(), contentType);
     }

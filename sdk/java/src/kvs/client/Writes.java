@@ -24,7 +24,8 @@ public abstract sealed class Writes<S> permits Operations, Transaction {
      * @return this object
      */
     public S put(Table table, String key, Object value, Option... more) {
-        return append(new Step(table, Operation.put(key, value, Kind.PUT.parse(more))));
+        return append(
+                new Step(table, Operation.put(key, value, table.place(Kind.PUT.parse(more)))));
     }
 
     /**
