@@ -34,7 +34,20 @@ install_packages() {
     install_missing "${names[@]}"
 }
 
-install_for_tests() { install_packages packaging/packages/test{-quick,}.txt tests/clients/packages.txt "$@"; }
+has_pydantic() { PYTHONPATH=sdk/python python3 -B -c 'import kvs; kvs.connect().table("t", int)' 2>/dev/null; }
+
+# The tables with a type of the Python client need it. Debian 12 has only version 1, so it then comes from pip.
+install_pydantic() {
+    has_pydantic || install_missing python3-pydantic
+    has_pydantic || PIP_BREAK_SYSTEM_PACKAGES=1 python3 -m pip install --quiet --user 'pydantic >= 2.10' ||
+        say "pydantic 2.10 could not be installed, so tables with a type cannot be tested in Python"
+}
+
+install_for_tests() {
+    install_packages packaging/packages/test{-quick,}.txt tests/clients/packages.txt "$@"
+    install_pydantic
+}
+
 install_for_lint() { install_for_tests packaging/packages/lint.txt; }
 
 # Without apt, names the programs that are missing. CMake does the same for the libraries.

@@ -30,6 +30,7 @@ from typing import Any, Callable
 import kvs
 import kvs.asyncio
 from kvs import _batch, _commit, _hashing, _lock, _map, _pool, _share, _values
+from libraries import needs_pydantic
 
 HERE = pathlib.Path(__file__).parent
 URL = os.environ["KVS_URL"]
@@ -712,6 +713,7 @@ class Transactions(unittest.TestCase):
 
 
 class Readme(unittest.TestCase):
+    @needs_pydantic
     def test_says_what_works(self):
         text = (HERE / "../../sdk/python/README.md").read_text()
         known, said = {"__name__": "__main__"}, io.StringIO()

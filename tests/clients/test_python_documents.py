@@ -18,6 +18,7 @@ from typing import Any, Literal, Optional, TypedDict
 import kvs
 import kvs.asyncio
 from kvs import _pages
+from libraries import needs_pydantic
 
 URL = os.environ["KVS_URL"]
 NOON = datetime(2027, 1, 5, 12, 0, 0, 120_000, timezone.utc)
@@ -238,6 +239,7 @@ class Visit(TypedDict):
     kind: Literal["web", "shop"]
 
 
+@needs_pydantic
 class Types(WithTable):
     def setUp(self) -> None:
         super().setUp()

@@ -21,7 +21,7 @@ from typing import Annotated, Any, Literal, NotRequired, Optional, TypedDict, Un
 
 import kvs
 import kvs.asyncio
-import pydantic
+from libraries import needs_pydantic, pydantic
 
 URL = os.environ["KVS_URL"]
 NOON = datetime(2027, 1, 5, 12, tzinfo=timezone.utc)
@@ -40,12 +40,13 @@ class Types:
 
     def scalar(self):
         chance = self.chance
-        digits = lambda: chance.randrange(-(10**30), 10**30) >> chance.randrange(
-            99
-        )  # noqa
-        later = lambda: timedelta(
-            microseconds=chance.choice([0, 1000, 1234567])
-        )  # noqa
+
+        def digits():
+            return chance.randrange(-(10**30), 10**30) >> chance.randrange(99)
+
+        def later():
+            return timedelta(microseconds=chance.choice([0, 1000, 1234567]))
+
         return chance.choice(
             [
                 (int, digits),
@@ -71,7 +72,10 @@ class Types:
             kind, make = self.scalar()
             return set[kind], lambda: {make() for _ in range(chance.randrange(4))}
         kind, make = self.any(depth - 1)
-        some = lambda: [make() for _ in range(chance.randrange(3))]  # noqa
+
+        def some():
+            return [make() for _ in range(chance.randrange(3))]
+
         if shape == 4:
             return list[kind], some
         if shape == 5:
@@ -150,6 +154,7 @@ class Order:
     counts: dict[int, int] = field(default_factory=dict)
 
 
+@needs_pydantic
 class WithTable(unittest.TestCase):
     def setUp(self):
         self.client = kvs.connect(URL)

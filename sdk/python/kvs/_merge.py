@@ -104,9 +104,9 @@ def merge(stored: Any, base: Any, new: Any, with_defaults: bool) -> Any:
 
 def _unsure(what: str) -> WrongType:
     return WrongType(
-        f"the item has members or digits that its type lacks, and {what}, so the client "
-        "cannot tell where they belong. Change the objects in place, or use patch, or "
-        "drop those members with as_put=True"
+        f"the item has members or digits that its type lacks, and {what}, so the "
+        "client cannot tell where they belong. Change the objects in place, or use "
+        "patch, or drop those members with as_put=True"
     )
 
 

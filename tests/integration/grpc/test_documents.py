@@ -205,11 +205,17 @@ def test_atomic_writes_and_retries(c):
 
 
 @pytest.mark.parametrize("path", [WRITE, "kvs.v1.Items/Batch"])
-@pytest.mark.parametrize("by", [-1, 1 << 40, -(1 << 63)])
+@pytest.mark.parametrize("by", [0, -1, 1 << 40, -(1 << 63)])
 def test_add_takes_64_bits_with_a_sign(c, path, by):
     assert c.unary(
         path, table="desk", operations=[dict(op="OP_ADD", key=b"n", by=by)]
     ).results[0].value == str(by)
+
+
+@pytest.mark.parametrize("path", [WRITE, "kvs.v1.Items/Batch"])
+def test_an_add_without_an_amount_is_refused(c, path):
+    reply = c.unary(path, table="desk", operations=[dict(op="OP_ADD", key=b"n")])
+    assert reply.results[0].status == 400 and "`by`" in reply.results[0].problem.detail
 
 
 @pytest.mark.parametrize("field", ["json", "merge", "patch"])

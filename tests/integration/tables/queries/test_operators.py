@@ -30,14 +30,21 @@ def step(op, path, value):
     "old, op, value, new",
     [
         (..., "set", {"x": None}, {"x": None}),
-        (None, "default", 1, None),
+        (None, "default", 1, 1),
+        (False, "default", 1, False),
         (..., "default", 1, 1),
         (3, "min", 2, 2),
         ("b", "max", "a", "b"),
         ("b", "max", 1, 409),
         ({"x": 1, "y": 2}, "merge", {"x": None, "z": {}}, {"y": 2, "z": {}}),
         (..., "increment", -2, -2),
-        (None, "increment", 1, 409),
+        (None, "increment", 1, 1),
+        (1, "increment", None, 400),
+        (None, "min", 2, 2),
+        (None, "max", "a", "a"),
+        (None, "append", [1], [1]),
+        (None, "union", [1], [1]),
+        (None, "without", [1], []),
         ([], "append", [1, 1], [1, 1]),
         ([1], "append", [], [1]),
         (
@@ -70,6 +77,13 @@ def test_parents_are_objects_and_have_a_bounded_depth(t):
     }
     for path in "/list/1", "/list/-", "/list/1/a", "/n/a", "/d" * 1100:
         assert t.patch("k", [step("set", path, 1)])[0] == 409
+
+
+def test_only_operators_take_a_parent_that_is_null_for_missing(t):
+    t.served("PUT", "/items/k", {"a": None, "z": 0})
+    assert t.patch("k", [step("add", "/a/b", 1)])[0] == 409
+    _, after, _ = t.patch("k", [step("increment", "/a/b/c", 1)], select="$")
+    assert after == {"a": {"b": {"c": 1}}, "z": 0}
 
 
 def test_sums_are_decimal(t):
