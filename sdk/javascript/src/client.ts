@@ -18,6 +18,7 @@ import type {
 } from './options.js';
 import type { Reply } from './reply.js';
 import { Request } from './request.js';
+import { checkSchema } from './schema.js';
 import { Session } from './session.js';
 import { Table } from './table.js';
 import { runFunction, type Transaction } from './transaction.js';
@@ -55,9 +56,10 @@ export class Client {
    * exists. */
   table<T = any, I extends string = string>(
     name: string,
-    options: TableOptions = {},
+    options: TableOptions<T> = {},
   ): Table<T, I> {
     checkOptions('table', options);
+    checkSchema(options.schema);
     const { session } = this;
     const timeout = options.timeout
       ? milliseconds(options.timeout)
@@ -76,7 +78,8 @@ export class Client {
    * all, and resolves to its result. If an item that it has read has changed
    * meanwhile, it is called again, so it must have no other effects. If it
    * throws, nothing is written. Rejects with Conflict if the items keep changing
-   * until the timeout. */
+   * until the timeout. 64 functions run at a time, and others wait for their
+   * turn until the timeout. */
   async transaction<R>(
     work: (tx: Transaction) => R,
     options: TransactionOptions = {},
@@ -100,7 +103,7 @@ export class Client {
   ): Promise<ItemsOf<N>> {
     checkOptions('transaction', options);
     const sender = new Sender(this.session, options);
-    return (await sender.read(getsOf(items))) as ItemsOf<N>;
+    return (await sender.read(getsOf(items))).results as ItemsOf<N>;
   }
 
   /** Resolves to all tables with their settings. */
@@ -151,6 +154,7 @@ export class Client {
     body?: unknown,
     options: { repeatable?: boolean; timeout?: Duration } & CallOptions = {},
   ): Promise<any> {
+    checkOptions('request', options);
     if (!/^\/[!-~]*$/.test(path)) {
       throw new InvalidRequest(
         `invalid path '${path}': it must begin with / and be percent-encoded`,
