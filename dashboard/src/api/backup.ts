@@ -6,7 +6,7 @@ import type { Table } from './types.ts';
 
 export const FORMAT = 'kvs-table-1';
 
-const LOST = ['backup_not_found', 'backup_running'];
+const LOST = ['backup_not_found', 'backup_running', 'conflict'];
 const TRIES_MAX = 60;
 const PAUSE_MS = 1000;
 const POLYNOMIAL = 0x82f63b78; // CRC-32C, reflected
@@ -28,63 +28,105 @@ export function crc32c(bytes: Uint8Array, before = 0): number {
 
 const linesIn = (bytes: Uint8Array) => bytes.reduce((n, b) => n + Number(b === 0x0a), 0);
 
-/* The pages of the copy of a partition, which is as of one moment. */
-async function* pagesOf(path: string, query: string): AsyncGenerator<Response> {
-  let { cursor } = await callJson<{ cursor: string | null }>('POST', path + query);
+interface Copy {
+  path: string;
+  cursor?: string | null;
+}
 
-  while (cursor) {
-    const page = await call('GET', `${path}&cursor=${cursor}`);
+async function* pagesOf(copy: Copy): AsyncGenerator<Response> {
+  while (copy.cursor) {
+    const page = await call('GET', `${copy.path}&cursor=${copy.cursor}`);
 
     yield page;
-    cursor = page.headers.get('KVS-Next');
+    copy.cursor = page.headers.get('KVS-Next');
   }
 }
 
-/* Lets `read` read the copy of each partition. A copy is lost with its leader, and `read` then
- * gets a new one from the beginning. */
+/* Returns the parameter that ends the pause. Clusters without transactions have none. */
+async function pauseOf(copy: Copy): Promise<string> {
+  try {
+    const { pause } = await callJson<{ pause?: string }>('POST', copy.path.replace('?', '/pause?'));
+
+    return pause ? `&pause=${pause}` : '';
+  } catch (e) {
+    if (e instanceof Problem && e.code === 'resource_not_found') {
+      return '';
+    }
+    throw e;
+  }
+}
+
+/* All partitions pause their transactions before the first copy begins, so none is saved in part. */
+async function begin(copies: Copy[], query: string): Promise<void> {
+  const pauses = await Promise.all(copies.map(pauseOf));
+  const begun = await Promise.allSettled(
+    copies.map(async (copy, i) => {
+      copy.cursor = (await callJson<Copy>('POST', copy.path + query + pauses[i])).cursor;
+    }),
+  );
+
+  for (const result of begun) {
+    if (result.status === 'rejected') {
+      throw result.reason;
+    }
+  }
+}
+
+/* Lets `read` read the copy of each partition. A copy is lost with its leader, and then all of them
+ * begin again. `restart` is called before each attempt. */
 export async function readCopies<T>(
   table: Table,
   query: string,
   read: (pages: AsyncIterable<Response>) => Promise<T>,
+  restart = () => {},
 ): Promise<T[]> {
-  const results: T[] = [];
-
-  for (let tries = 1; results.length < table.partitions;) {
-    const path = `/v1/tables/${table.name}/backup?partition=${results.length}`;
+  for (let tries = 1; ; tries++) {
+    const results: T[] = [];
+    const copies: Copy[] = Array.from({ length: table.partitions }, (_, i) => ({
+      path: `/v1/tables/${table.name}/backup?partition=${i}`,
+    }));
 
     try {
-      results.push(await read(pagesOf(path, `&of=${table.partitions}${query}`)));
+      restart();
+      await begin(copies, `&of=${table.partitions}${query}`);
+      for (const copy of copies) {
+        results.push(await read(pagesOf(copy)));
+      }
+      return results;
     } catch (e) {
+      const open = copies.filter((copy) => copy.cursor);
+
+      await Promise.allSettled(open.map((c) => call('DELETE', `${c.path}&cursor=${c.cursor}`)));
       if (
         !(e instanceof Problem && (LOST.includes(e.code) || e.status >= 502)) ||
-        tries++ === TRIES_MAX
+        tries === TRIES_MAX
       ) {
         throw e;
       }
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
   }
-  return results;
 }
 
 /* A restore checks the number of items and the checksum in the last line. */
 export async function backUp(table: Table): Promise<Blob> {
   const line = (o: object) => new TextEncoder().encode(`${JSON.stringify(o)}\n`);
   const head = line({ format: FORMAT, as_of: Date.now(), table });
-  let sums = { crc: crc32c(head), items: 0 };
-  const partitions = await readCopies(table, '', async (pages) => {
+  let sums = { crc: 0, items: 0 };
+  const read = async (pages: AsyncIterable<Response>) => {
     const parts: Blob[] = [];
-    let { crc, items } = sums;
 
     for await (const page of pages) {
       const lines = new Uint8Array(await page.arrayBuffer());
 
       parts.push(new Blob([lines]));
-      crc = crc32c(lines, crc);
-      items += linesIn(lines); // counted here, because the server's count includes expired items
+      sums.crc = crc32c(lines, sums.crc);
+      sums.items += linesIn(lines); // the server's count includes expired items
     }
-    sums = { crc, items };
     return parts;
+  };
+  const partitions = await readCopies(table, '', read, () => {
+    sums = { crc: crc32c(head), items: 0 };
   });
   const crc = sums.crc.toString(16).padStart(8, '0');
 

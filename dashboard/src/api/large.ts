@@ -160,7 +160,7 @@ async function selectFrom(copy: AsyncIterable<Item>, all: Layouts, selection: Se
   return items;
 }
 
-/* Returns the selected items and their parts, those of each partition as of one moment. */
+/* Returns the selected items and their parts, as of one moment. */
 export async function readCopy(table: Table, all: Layouts, selection: Selection): Promise<Item[]> {
   const prefix = selection.prefix && !all.isAssumed ? `&prefix=${encoded(selection.prefix)}` : '';
 

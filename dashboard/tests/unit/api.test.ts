@@ -380,13 +380,15 @@ test('a backup counts the items it contains, not those that have expired since',
   const page = (text: string, headers = {}) =>
     answers.push(async () => new Response(text, { headers }));
 
+  answer(200, { pause: 'p' });
   answer(201, { cursor: 'a', items: 9 });
   page('{"key":"x"}\n{"key":"y"}\n', { 'KVS-Next': 'b' });
   page('{"key":"z"}\n');
   const file = await backUp({ name: 'notes', partitions: 1 } as Table);
 
   expect(asked.map(([path]) => path.split('?')[1])).toEqual([
-    'partition=0&of=1',
+    'partition=0',
+    'partition=0&of=1&pause=p',
     'partition=0&cursor=a',
     'partition=0&cursor=b',
   ]);

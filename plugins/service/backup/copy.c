@@ -3,6 +3,7 @@
  * Takes the backup of a table, one page at a time, so that changes can be archived in between.
  * Only one partition of one table is copied at a time. */
 #include "backup.h"
+#include "kvs/levels.h"
 
 #define TAIL_FACTOR 4u    /* so these backups add at most a quarter to the archive */
 #define AGAIN_MS    2000u /* longest pause after a failure */
@@ -48,11 +49,14 @@ static int ask_partition(struct archiver *a, struct table *t, const char *method
     uint32_t partition = (uint32_t)json_array_size(t->copy.partitions);
     char number[12];
     int len = snprintf(number, sizeof number, "%" PRIu32, partition);
-    const struct kvs_call_arg args[] = {
-        {"partition", kvs_slice(number, (size_t)len)},
-        {t->copy.cursor[0] == '\0' ? NULL : "cursor", kvs_slice_str(t->copy.cursor)},
-        {NULL, {NULL, 0}}};
+    struct kvs_call_arg args[3] = {{"partition", kvs_slice(number, (size_t)len)}};
 
+    if (t->copy.cursor[0] != '\0') {
+        args[1] = (struct kvs_call_arg){"cursor", kvs_slice_str(t->copy.cursor)};
+    } else if (archive_number(a->map, "feature_level") >= KVS_LEVEL_PAUSES) {
+        /* T14: the changes that follow make the transactions whole. */
+        args[1] = (struct kvs_call_arg){"pause", kvs_slice_str("none")};
+    }
     return ask_leader(a, t, partition, method, args, err);
 }
 

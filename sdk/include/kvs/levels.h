@@ -19,6 +19,9 @@
 #define KVS_LEVEL_ROUNDS         11u /* a command without a key may have several rounds */
 #define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
 
-#define KVS_LEVEL_POSITIONS 12u /* a consistent read can say since when its items are unchanged */
+#define KVS_LEVEL_JOINT_RENAMES 12u /* several tables can be replaced in one step */
+#define KVS_LEVEL_PAUSES        12u /* a backup must pause transactions, or say that it need not */
+#define KVS_LEVEL_FINGERPRINTS  12u /* a restored table recognizes retries from before */
+#define KVS_LEVEL_POSITIONS     12u /* a consistent read can say since when its items are unchanged */
 
 #endif

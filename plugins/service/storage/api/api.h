@@ -256,7 +256,8 @@ int answer_not_operator(const struct storage *s, struct kvs_request *req, uint32
 
 /* ---- backup_pause.c -------------------------------------------------------------------------- */
 
-#define PAUSE_TEXT_SIZE 34u /* of what backup.pause returns, with its NUL */
+#define PAUSE_TEXT_SIZE 34u    /* of what backup.pause returns, with its NUL */
+#define PAUSE_NONE      "none" /* in its place: the caller needs no pause */
 
 /* T15: ends the pause that a backup.begin names, if any. Returns 0 if its copy must be refused. */
 int backup_pause_end(struct part *part, const struct kvs_request *req);

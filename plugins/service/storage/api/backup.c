@@ -345,6 +345,29 @@ static int must_wait(struct part *part, uint32_t yields)
     return part->backup != NULL || (yields && now_ms - part->backup_wanted_ms < IDLE_MS);
 }
 
+/* T15: kvsctl 0.10.0 knows no pauses. If its backup has a part of a transaction, the partition with
+ * that part has noted the transaction by now. Whoever joins the copies of several partitions gives
+ * `of`. Digests, restores and exports of a prefix are no backups. */
+static int answer_unpaused(const struct route *r, const struct table *t, struct partition *p)
+{
+    struct kvs_request *req = r->req;
+
+    if (t->limits.feature_level < KVS_LEVEL_PAUSES || !kvs_arg_given(req, BACKUP_OF) ||
+        partition_latest_transaction(p) == 0) {
+        return 0;
+    }
+    if (kvs_arg_given(req, BACKUP_PAUSE) || req->args[BACKUP_DIGEST].u != 0 ||
+        kvs_arg_given(req, BACKUP_RESTORE) || kvs_arg_given(req, BACKUP_PREFIX)) {
+        return 0;
+    }
+    kvs_refuse(req, 400, "malformed",
+               "table '%s' has transactions, which this backup could save in part: upgrade kvsctl "
+               "or the dashboard, or give the parameter 'pause'",
+               t->name);
+    kvs_complete(r->svc->host, req);
+    return 1;
+}
+
 /* is_confirmed: this replica has still led at some moment after the request arrived (R14). */
 static void begin_copy(struct route *r, const struct table *t, struct partition *p,
                        int is_confirmed)
@@ -409,6 +432,9 @@ static void on_confirmed(void *route, int rc)
 
 static void begin(struct route *r, const struct table *t, struct partition *p)
 {
+    if (answer_unpaused(r, t, p)) {
+        return;
+    }
     if (r->req->args[BACKUP_DIGEST].u != 0 || partition_may_read(p, READ_COMMITTED) ||
         !partition_may_confirm(p) || partition_confirm(p, on_confirmed, r) != 0) {
         begin_copy(r, t, p, 0);

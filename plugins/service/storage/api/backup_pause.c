@@ -30,7 +30,7 @@ int backup_pause_end(struct part *part, const struct kvs_request *req)
     uint64_t now_ns = kvs_mono_ns(part->svc->host);
     char text[PAUSE_TEXT_SIZE] = "";
 
-    if (given.ptr == NULL) {
+    if (given.ptr == NULL || kvs_slice_eq_str(given, PAUSE_NONE)) {
         return 1;
     }
     memcpy(text, given.ptr, timing_at_most(given.len, sizeof text - 1));
