@@ -56,7 +56,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{name: string ..64 (The new name of the table.), keep_as?: string ..64 (If another table has "
      "the new name, that table is renamed to this. Without `keep_as`, the new name must be free.), "
      "id?: integer (The id of the table. With it, a repeated request "
-     "changes nothing.)}"},
+     "changes nothing.), with?: [{table: string, name: string, keep_as: string}] (Up to 63 further "
+     "tables that replace others in the same step.), alone?: boolean (Undo the replacement of "
+     "only some of the tables that one restore has replaced.)}"},
     {"TablePatch",
      "{" ALTERABLE ", add_indexes?: " INDEXES
      " (Secondary indexes to add to the existing ones.), drop_indexes?: [string] (The names of "

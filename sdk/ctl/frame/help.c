@@ -17,7 +17,7 @@ static const char TOP[] =
     "      check                                               do all replicas agree?\n"
     "Data  items           put get show patch add touch delete single items\n"
     "                      list query batch transact           many items\n"
-    "      tables          list show create change rename delete\n"
+    "      tables          list show create change rename revert delete\n"
     "      import export                                       a table as JSON lines\n"
     "      backup restore                                      whole tables as files\n"
     "      archive         status forget                       scheduled backups\n"

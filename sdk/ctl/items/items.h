@@ -33,11 +33,8 @@ enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op);
 void table_warn(struct ctl *ctl, const json_t *table);
 /* kvsctl tables change --partitions. take_options: all that were given, by their API names. */
 enum outcome table_split(struct ctl *ctl, json_t *take_options);
-/* Gives the table with this definition a name. keep_as is for a table that has it now, or NULL.
- * Returns the new definition, or NULL after printing the reason. */
-const json_t *table_rename(struct ctl *ctl, const json_t *table, const char *name,
-                           const char *keep_as);
 enum outcome rename_run(struct ctl *ctl); /* kvsctl tables rename */
+enum outcome revert_run(struct ctl *ctl); /* kvsctl tables revert */
 /* Mends what would make the split of a Redis database fail (redis/rearrange.c). */
 enum outcome collections_relocate(struct ctl *ctl, const char *table, uint64_t partition_count);
 /* Prints how far the split of this table is, if one is running. */

@@ -532,10 +532,15 @@ static const struct option_row DELETE_OPTIONS[] = {
     {NULL, NULL, NULL, 0},
 };
 
+#define OPTION_ALONE "alone", NULL, "undo a restore for only some of its tables", OPTION_FLAG
+
 static const struct option_row RENAME_OPTIONS[] = {
     {"keep-as", "NAME", "if NEW exists, it gets this name in the same step", OPTION_TEXT},
+    {OPTION_ALONE},
     {NULL, NULL, NULL, 0},
 };
+
+static const struct option_row REVERT_OPTIONS[] = {{OPTION_ALONE}, {NULL, NULL, NULL, 0}};
 
 const struct command TABLES_COMMANDS[] = {
     {"tables", "list", NULL, "list tables", NULL, "kvsctl tables\nkvsctl tables -o name", list_run,
@@ -559,6 +564,8 @@ const struct command TABLES_COMMANDS[] = {
      "kvsctl tables rename notes memos\n"
      "kvsctl tables rename notes-new notes --keep-as notes-old",
      rename_run, 0, NULL},
+    {"tables", "revert", "TABLE..", "undo restore --replace, in one step", REVERT_OPTIONS,
+     "kvsctl tables revert checking savings", revert_run, 0, NULL},
     {"tables", "delete", "TABLE", "delete a table and all its items", DELETE_OPTIONS,
      "kvsctl tables delete notes\nkvsctl tables delete notes --confirm notes", delete_run, 0, NULL},
     {.noun = NULL},

@@ -189,5 +189,8 @@ enum outcome job_run(struct restore *r)
             say_replaced(r, t);
         }
     }
+    if (how == DONE) {
+        say_way_back(r);
+    }
     return conclude(r, how);
 }

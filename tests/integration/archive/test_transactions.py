@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Backups, archives and restores leave transactions whole (T12 to T15, and T17)."""
+"""Backups, archives and restores leave transactions whole (T12 to T15, T17 and N7)."""
 import json
 import shutil
 import threading
@@ -77,7 +77,10 @@ def test_a_snapshot_and_a_split_keep_the_time_of_the_last_transaction(server):
     server.start()
     assert copy_begun(server, "b")["transaction_at"] == change["written_at"]
     ctl(server, "tables", "change", "b", "--partitions", 2, "--confirm", "b")
-    assert copy_begun(server, "b", "&of=2")["transaction_at"] == change["written_at"]
+    assert (
+        copy_begun(server, "b", "&of=2&pause=none")["transaction_at"]
+        == change["written_at"]
+    )
 
 
 def test_no_transaction_is_earlier_than_the_archive_was_promised(server):
@@ -245,3 +248,72 @@ def test_no_transaction_mixes_a_replaced_table_with_one_that_is_still_to_be(serv
     assert list(mixed) == [503, 503]
     server.must("POST", b, {"keep_as": "former_b"})
     assert [r["status"] for r in server.must("POST", COMMIT, gets)] == [404, 404]
+
+
+def test_a_backup_that_knows_no_pauses_is_refused_once_there_are_transactions(server):
+    path = "/v1/tables/b/backup?partition=0&of=1"
+    assert "cursor" in copy_begun(server, "b", "&of=1")
+    commit(server, 1)
+    assert "upgrade kvsctl" in server.must("POST", path, also=[400])["detail"]
+    assert "cursor" in copy_begun(server, "b", "&of=1&pause=none")
+
+
+def test_a_single_partition_with_transactions_is_backed_up(server, tmp_path):
+    commit(server, 1)
+    ctl(server, "backup", tmp_path / "b", "b")
+    assert '"key":"k"' in ctl(server, "export", "b")
+    url = server.url + "/v1/tables/b/backup"
+    with urllib.request.urlopen(url, b"", WAIT_S) as response:
+        assert json.loads(response.read().splitlines()[-1])["items"] == 1
+
+
+@pytest.fixture
+def replaced(server, tmp_path):
+    """Both tables had 2, and were rolled back to 1."""
+    commit(server, 1)
+    ctl(server, "backup", tmp_path / "monday")
+    commit(server, 2)
+    said = ctl(server, "restore", tmp_path / "monday", "--replace", "-o", "table")
+    assert "tables revert a b" in said
+    return server
+
+
+def test_a_replacement_is_undone_in_one_step(replaced):
+    def work():
+        while not is_over.is_set():
+            ends = ("a", -1), ("b", 1)
+            adds = [{"table": t, "op": "add", "key": "k", "by": by} for t, by in ends]
+            replaced.ask("POST", COMMIT, adds)
+
+    is_over = threading.Event()
+    with ThreadPoolExecutor() as pool:
+        workers = [pool.submit(work) for _ in range(2)]
+        status, said = replaced.ctl("tables", "revert", "a", "b")
+        is_over.set()
+    assert status == 0 and not any(w.result() for w in workers), said
+    assert sum(value_in(replaced, t) for t in "ab") == 4
+    assert sum(value_in(replaced, t + "_restored") for t in "ab") == 2
+    assert "already taken back" in replaced.ctl("tables", "revert", "a", "b")[1]
+
+
+def test_a_part_of_a_replacement_is_undone_only_on_request(replaced):
+    for words in ("rename", "a_replaced", "a", "--keep-as", "x"), ("revert", "a"):
+        status, said = replaced.ctl("tables", *words)
+        assert status == 1 and "has also replaced table 'b'" in said, said
+    ctl(replaced, "tables", "revert", "a", "--alone")
+    assert [value_in(replaced, t) for t in "ab"] == [2, 1]
+    ctl(replaced, "tables", "revert", "b")
+
+
+def test_a_joint_renaming_is_checked_as_a_whole(replaced):
+    other = {"table": "b_replaced", "name": "b", "keep_as": "y"}
+    for change, status in (
+        ({"keep_as": "x"}, 400),
+        ({"keep_as": None}, 400),
+        ({"name": "a"}, 400),
+        ({"table": "none"}, 404),
+        ({"name": "none"}, 404),
+    ):
+        body = {"name": "a", "keep_as": "x", "with": [other | change]}
+        assert replaced.ask("POST", "/v1/tables/a_replaced/rename", body)[0] == status
+    assert [value_in(replaced, t) for t in "ab"] == [1, 1]

@@ -51,6 +51,7 @@ struct meta_restore {
     uint64_t timeout_ms, until_ms;          /* B5; the second is a Unix time */
     uint64_t is_owned;                      /* B7: its caller has a claim, or had one */
     uint64_t is_alone;                      /* B3: when it began, no other table had items */
+    uint64_t group; /* N7: common to the tables that one command has replaced; or 0 */
     struct restore_record record;
 };
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Gives a table another name, which a second table may give up in the same step; see machine.h, and
- * storage/renaming.md for the rules N1 to N6.
+ * Gives a table another name, which a second table may give up in the same step, as may further
+ * pairs of tables; see machine.h, and storage/renaming.md for the rules N1 to N7.
  *
  *             rename.begin            rename.commit
  *   serving ----------------> frozen ---------------> serving under the new names
@@ -32,9 +32,29 @@ const struct meta_table *state_table_of(const struct meta_state *s, uint64_t id)
     return NULL;
 }
 
+static uint32_t side_count(const struct meta_renaming *r)
+{
+    uint32_t count = 0;
+
+    while (count < RENAMING_SIDES && r->sides[count].table != 0) {
+        count++;
+    }
+    return count;
+}
+
+static int has_side(const struct meta_renaming *r, uint32_t id)
+{
+    for (uint32_t i = 0; i < RENAMING_SIDES && r->sides[i].table != 0; i++) {
+        if (r->sides[i].table == id) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 int state_is_renaming(const struct meta_state *s, uint32_t id)
 {
-    return id != 0 && (s->renaming.sides[0].table == id || s->renaming.sides[1].table == id);
+    return has_side(&s->renaming, id);
 }
 
 int32_t state_unsettled(const struct meta_table *t)
@@ -49,11 +69,15 @@ int32_t state_unsettled(const struct meta_table *t)
 
 int state_sides_are_settled(const struct meta_state *s)
 {
-    return state_unsettled(state_table_by_id(s, s->renaming.sides[0].table)) < 0 &&
-           state_unsettled(state_table_by_id(s, s->renaming.sides[1].table)) < 0;
+    for (uint32_t i = side_count(&s->renaming); i-- > 0;) {
+        if (state_unsettled(state_table_by_id(s, s->renaming.sides[i].table)) >= 0) {
+            return 0;
+        }
+    }
+    return 1;
 }
 
-/* Reads [{"table":id,"name":".."}..], with one or two elements. */
+/* Reads [{"table":id,"name":".."}..], in which no table or name occurs twice. */
 static int sides_read(const json_t *list, struct meta_renaming *ret)
 {
     size_t count = json_array_size(list);
@@ -66,13 +90,15 @@ static int sides_read(const json_t *list, struct meta_renaming *ret)
             name == NULL || !spec_name_valid(name)) {
             return KVS_EINVAL;
         }
+        for (size_t k = 0; k < i; k++) {
+            if (ret->sides[k].table == id || strcmp(ret->sides[k].name, name) == 0) {
+                return KVS_EINVAL;
+            }
+        }
         ret->sides[i].table = (uint32_t)id;
         memcpy(ret->sides[i].name, name, strlen(name));
     }
-    return ret->sides[0].table == 0 || ret->sides[0].table == ret->sides[1].table ||
-                   strcmp(ret->sides[0].name, ret->sides[1].name) == 0
-               ? KVS_EINVAL
-               : 0;
+    return ret->sides[0].table == 0 ? KVS_EINVAL : 0;
 }
 
 /* Whether the tables exist, and no third one has a name that they are to get. */
@@ -84,7 +110,7 @@ static int sides_check(const struct meta_state *s, const struct meta_renaming *r
         if (state_table_by_id(s, r->sides[i].table) == NULL) {
             return KVS_ENOTFOUND;
         }
-        if (holder != NULL && holder->id != r->sides[1 - i].table) {
+        if (holder != NULL && holder->id != r->sides[i ^ 1].table) {
             return KVS_EEXIST;
         }
         if (s->split.table == r->sides[i].table) {
@@ -101,6 +127,9 @@ int rename_begin(struct meta_work *w, const json_t *cmd)
                                    .drops = json_is_true(json_object_get(cmd, "drops"))};
     int rc = sides_read(json_object_get(cmd, "sides"), &wanted);
 
+    if (side_count(&wanted) > 2 && (w->level < KVS_LEVEL_JOINT_RENAMES || wanted.drops)) {
+        return KVS_EINVAL;
+    }
     rc = rc != 0 ? rc : w->s->renaming.version != 0 ? KVS_ECONFLICT : sides_check(w->s, &wanted);
     if (rc == 0) {
         w->s->renaming = wanted;
@@ -192,7 +221,7 @@ int rename_commit(struct meta_work *w, const json_t *cmd)
 {
     struct meta_state *s = w->s;
     const struct meta_renaming r = s->renaming;
-    uint32_t count = r.sides[1].table != 0 ? 2 : 1, epoch;
+    uint32_t count = side_count(&r), epoch;
     struct meta_table *tables[RENAMING_SIDES];
 
     if (!is_current(s, cmd) || !state_sides_are_settled(s)) {

@@ -81,13 +81,13 @@ int record_read(const json_t *o, struct restore_record *ret)
 
 json_t *restore_json(const struct meta_restore *r)
 {
-    return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o*, s:o*, s:o*}", "name",
-                     r->name, "source", r->source, "stage", (json_int_t)r->stage, "is_last",
+    return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o*, s:o*, s:o*, s:o*}",
+                     "name", r->name, "source", r->source, "stage", (json_int_t)r->stage, "is_last",
                      (json_int_t)r->is_last, "factor", (json_int_t)r->factor, "items",
                      (json_int_t)r->items, "bytes", (json_int_t)r->bytes, "timeout",
                      (json_int_t)r->timeout_ms, "until", (json_int_t)r->until_ms, "owned",
-                     unless_zero(r->is_owned), "alone", unless_zero(r->is_alone), "record",
-                     record_json(&r->record));
+                     unless_zero(r->is_owned), "alone", unless_zero(r->is_alone), "group",
+                     unless_zero(r->group), "record", record_json(&r->record));
 }
 
 int restore_read(const json_t *o, struct meta_restore *ret)
@@ -109,6 +109,7 @@ int restore_read(const json_t *o, struct meta_restore *ret)
         command_u64(o, "until", INT64_MAX, &ret->until_ms) != 0 ||
         command_u64(o, "owned", 1, &ret->is_owned) != 0 ||
         command_u64(o, "alone", 1, &ret->is_alone) != 0 ||
+        command_u64(o, "group", INT64_MAX, &ret->group) != 0 ||
         record_read(json_object_get(o, "record"), &ret->record) != 0) {
         return KVS_EINVAL;
     }
@@ -190,10 +191,22 @@ int restore_note(struct meta_work *w, const json_t *cmd)
     return 0;
 }
 
+static uint64_t group_of(const struct meta_state *s, const struct meta_table *copy)
+{
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        if (s->tables[k]->restore.group != 0 && is_of_same_source(copy, s->tables[k])) {
+            return s->tables[k]->restore.group;
+        }
+    }
+    return s->version + 1;
+}
+
 void restore_named(struct meta_work *w, struct meta_table *t, int replaces)
 {
     int was_copy = state_is_copy(t);
 
+    t->restore.group =
+        was_copy && replaces && w->level >= KVS_LEVEL_JOINT_RENAMES ? group_of(w->s, t) : 0;
     for (uint32_t k = 0; was_copy && t->restore.is_last && k < w->s->table_count; k++) {
         struct meta_table *other = w->s->tables[k];
 
