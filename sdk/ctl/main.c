@@ -45,7 +45,8 @@ static enum outcome run(struct ctl *ctl, int argc, char **argv)
     if (how == DONE && (c->flags & COMMAND_NEEDS_FLOOR) != 0) {
         how = floor_check(ctl);
     }
-    return how != DONE ? how : c->run(ctl);
+    how = how != DONE ? how : c->run(ctl);
+    return how == DONE && ctl->has_lost ? REFUSED : how;
 }
 
 int main(int argc, char **argv)

@@ -3,6 +3,8 @@
  * Decides which transactions a restore takes; see limits.h. */
 #include "backup/limits.h"
 
+#define RAGGED_MS 60000u /* so far apart may the ends of healthy archives be */
+
 #include "kvs/hashing.h"
 #include "table_sets.h"
 
@@ -413,26 +415,48 @@ enum outcome limits_settle(struct limits *ls, int *ret_is_final)
     return how;
 }
 
-void limits_conclude(const struct limits *ls)
+/* The archives of all tables end at slightly different times, so a short loss is a part of choosing
+ * the latest restore point. */
+static enum outcome cut_report(const struct limit *l)
 {
-    struct ctl *ctl = ls->a->ctl;
+    struct ctl *ctl = l->all->a->ctl;
+    const char *text =
+        textf(ctl,
+              "%s is restored without its last %s: after %s, the archive may have only parts of "
+              "the transactions that it shares with these tables",
+              l->range->series.table, plural(ctl, l->left_count, "change", "changes"),
+              moment_text(ctl, l->ms));
 
-    for (const struct limit *l = ls->tables; l < ls->tables + ls->count; l++) {
+    if (l->ms + RAGGED_MS >= l->range->until_ms) {
+        ctl_warn(ctl, textf(ctl, "%s%s", text,
+                            l->ms < l->range->until_ms
+                                ? ". To get those changes anyway, restore it by itself"
+                                : ""));
+        return DONE;
+    }
+    return ctl_lose(ctl, "--lose changes",
+                    "%s would lack its last %s: after %s, the archive may have only parts of the "
+                    "transactions that it shares with these tables. Restored by itself, it gets "
+                    "those changes",
+                    l->range->series.table, plural(ctl, l->left_count, "change", "changes"),
+                    moment_text(ctl, l->ms));
+}
+
+enum outcome limits_conclude(const struct limits *ls)
+{
+    enum outcome how = DONE;
+
+    for (const struct limit *l = ls->tables; l < ls->tables + ls->count && how == DONE; l++) {
         if (l->saved == NULL) {
             continue;
         }
         need_memory(json_object_set_new(l->saved, "as_of", json_integer((json_int_t)l->ms)) == 0);
         if (ls->at_ms == LATEST && l->left_count > 0) {
-            ctl_warn(ctl,
-                     textf(ctl,
-                           "%s is restored without its last %s: after %s, the archive may "
-                           "have only parts of the transactions that it shares with these "
-                           "tables%s",
-                           l->range->series.table, plural(ctl, l->left_count, "change", "changes"),
-                           moment_text(ctl, l->ms),
-                           l->ms < l->range->until_ms
-                               ? ". To get those changes anyway, restore it by itself"
-                               : ""));
+            how = cut_report(l);
         }
     }
+    if (how != DONE) {
+        explain(ls->a->ctl, "Nothing was written.");
+    }
+    return how;
 }

@@ -64,7 +64,7 @@ struct limit *limits_add(struct limits *ls, const struct range *r, int is_done, 
  * reason if the tables cannot agree. */
 enum outcome limits_settle(struct limits *ls, int *ret_is_final);
 /* Adds `as_of` to the entry of each table, and says which lack changes that the archive has. */
-void limits_conclude(const struct limits *ls);
+enum outcome limits_conclude(const struct limits *ls);
 
 /* Before each reading of a table, and after one that has failed. */
 void limit_clear(struct limit *l);

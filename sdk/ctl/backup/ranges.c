@@ -144,13 +144,14 @@ void archive_close(struct archive *a)
 /* ---- one series ------------------------------------------------------------------------------ */
 
 /* Reads the head of a file that only says how far a series goes. If it is damaged, a restore can
- * still use the moments before, so *ret_head is then NULL and a warning is printed. */
-static int get_head(struct archive *a, const char *path, json_t **ret_head, struct kvs_error *err)
+ * still use the moments before, so *ret_head is then NULL, and *ret_damage says why. */
+static int get_head(struct archive *a, const char *path, json_t **ret_head, const char **ret_damage,
+                    struct kvs_error *err)
 {
     int rc = archive_get(a->store, path, ret_head, NULL, err);
 
     if (rc == KVS_ECORRUPT) {
-        ctl_warn(a->ctl, textf(a->ctl, "%s, so the last restore points are missing", err->msg));
+        *ret_damage = textf(a->ctl, "%s", err->msg);
     }
     if (rc != 0) {
         *ret_head = NULL;
@@ -158,19 +159,21 @@ static int get_head(struct archive *a, const char *path, json_t **ret_head, stru
     return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? 0 : rc;
 }
 
-static int find_progress(struct archive *a, const struct series *s, const json_t **ret_progress,
+static int find_progress(struct archive *a, struct range *r, const json_t **ret_progress,
                          struct kvs_error *err)
 {
+    const struct series *s = &r->series;
     char path[STORE_NAME_SIZE], name[ARCHIVE_SERIES_SIZE];
-    json_t *head = NULL;
+    json_t *head = json_object_get(a->progress, s->cluster);
     int rc = 0;
 
-    if (json_object_get(a->progress, s->cluster) == NULL) {
-        rc = get_head(a, archive_progress(s->cluster, path), &head, err);
-        (void)json_object_set_new(a->progress, s->cluster, head != NULL ? head : json_object());
+    if (head == NULL) {
+        rc = get_head(a, archive_progress(s->cluster, path), &head, &r->damage, err);
+        head = head != NULL ? head : json_pack("{s:s*}", "damage", r->damage);
+        (void)json_object_set_new(a->progress, s->cluster, head);
     }
-    *ret_progress = json_object_get(
-        json_object_get(json_object_get(a->progress, s->cluster), "series"), series_name(s, name));
+    r->damage = json_string_value(json_object_get(head, "damage"));
+    *ret_progress = json_object_get(json_object_get(head, "series"), series_name(s, name));
     return rc;
 }
 
@@ -196,11 +199,12 @@ enum outcome range_survey(struct archive *a, struct range *r)
     if (r->chain.count > 0) {
         return DONE;
     }
-    rc = find_progress(a, &r->series, &progress, &err);
+    rc = find_progress(a, r, &progress, &err);
     rc = rc != 0 ? rc : chain_read(a->store, &r->series, 0, &r->chain, &err);
     rc = rc != 0 ? rc : chain_find_end(a->store, &r->chain, &err);
     if (rc == 0 && range_end(r) > u_of(progress, "next")) {
-        rc = get_head(a, series_changes(&r->series, range_end(r) - 1, path), &head, &err);
+        rc = get_head(a, series_changes(&r->series, range_end(r) - 1, path), &head, &r->damage,
+                      &err);
     } else if (rc == 0) {
         r->chain.stretches[r->chain.count - 1].end = u_of(progress, "next");
     }
@@ -558,21 +562,29 @@ const char *ranges_text(const struct archive *a, const char *table)
     return text != NULL ? text : "the archive has no complete backup of it yet";
 }
 
-/* A split, a gap or a new table with the name begins another series, which may have no backup
- * yet. */
-static void warn_of_later(struct archive *a, const struct range *best)
+/* A split, a gap or a new table with the name begins another series. That may have no backup yet,
+ * or its folder may be lost, which only the file of the cluster shows. */
+const char *range_shortfall(const struct archive *a, const struct range *best)
 {
+    const struct series *s = &best->series;
+    json_t *all = json_object_get(json_object_get(a->progress, s->cluster), "series"), *progress;
+    const char *name;
+    struct series other;
+
     for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
-        if (strcmp(r->series.table, best->series.table) == 0 &&
-            strcmp(r->series.cluster, best->series.cluster) == 0 && !range_is_void(r) &&
-            r->until_ms > best->until_ms) {
-            ctl_warn(a->ctl, textf(a->ctl,
-                                   "%s has no backup since a split, a gap in the archive or its "
-                                   "re-creation, so it lacks its changes after %s",
-                                   best->series.table, moment_text(a->ctl, best->until_ms)));
-            return;
+        if (strcmp(r->series.table, s->table) == 0 && strcmp(r->series.cluster, s->cluster) == 0 &&
+            !range_is_void(r) && r->until_ms > best->until_ms) {
+            return "it has no backup since a split, a gap in the archive or its re-creation";
         }
     }
+    json_object_foreach(all, name, progress)
+    {
+        if (series_parse(name, &other) && strcmp(other.table, s->table) == 0 &&
+            series_is_later(&other, s) && u_of(progress, "until") > best->until_ms) {
+            return textf(a->ctl, "'" ARCHIVE_TABLES "/%s' is missing", name);
+        }
+    }
+    return best->damage;
 }
 
 /* The latest series of a cluster that has this name, or NULL. */
@@ -648,9 +660,6 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
     }
     if (r == NULL || range_is_wanted(a, r)) {
         return r;
-    }
-    if (at_ms == LATEST) {
-        warn_of_later(a, r);
     }
     if (option_set(a->ctl, "history")) {
         if (a->ctl->line.word_count > 1) {

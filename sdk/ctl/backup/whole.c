@@ -201,13 +201,8 @@ static void find_lost(struct archive *a, const char *cluster, const json_t *tabl
         if (has(progress, "ended") || !series_parse(name, &s) || is_accounted_for(a, &s)) {
             continue;
         }
-        if (find_in(tables, "name", s.table) == NULL) {
+        if (find_in(tables, "name", s.table) == NULL) { /* otherwise see range_shortfall */
             note_missing(a, s.table, textf(a->ctl, "'" ARCHIVE_TABLES "/%s' is missing", name));
-        } else {
-            ctl_warn(a->ctl,
-                     textf(a->ctl,
-                           "%s lacks its latest changes: '" ARCHIVE_TABLES "/%s' is missing",
-                           s.table, name));
         }
     }
 }
@@ -351,8 +346,8 @@ enum outcome whole_conclude(struct archive *a)
     if (names == NULL) {
         return DONE;
     }
-    (void)fail(
-        ctl, REFUSED,
+    (void)ctl_lose(
+        ctl, NULL,
         "the restore is incomplete: %s cannot be restored, unlike the other tables. Look for "
         "another point in time, and restore %s by name:",
         names, json_object_size(a->missing) == 1 ? "it" : "them");

@@ -2,14 +2,17 @@
  *
  * kvsctl export writes a table as JSON lines, sorted by key.
  *
- * It lists the items (export.c) until it meets the head of a large key. The parts of that come much
- * later, and must be of the same moment. So it takes the rest from a backup's copy, which it sorts
- * in temporary space (export_copy.c). A server walks its whole partition for a copy, so with a
- * selection of keys (export_selection.c), lists are tried first.
+ * The items are of one moment, because they come from a backup's copy, which is sorted in temporary
+ * space (export_copy.c). A server walks its whole partition for a copy, so with a selection of keys
+ * (export_selection.c), lists are tried first. They count if the table has not changed meanwhile.
  *
- * If temporary space is short, or copies are lost, as on a busy server that is full, it continues
- * *by key*: the list goes on, and each large key is read alone. Then only parts wait for their
- * place in the order, and they are written earlier if even they do not fit.
+ * If temporary space is short, or copies are lost, as on a busy server that is full, it goes *by
+ * key*: it lists the items (export.c), and reads each large key alone. Then only parts wait for
+ * their place in the order, and they are written earlier if even they do not fit. The change feed
+ * shows afterwards whether the result is of one moment (export_moment.c).
+ *
+ * With --lose moment, it lists the items until it meets the head of a large key. The parts of that
+ * come much later, and must be of the same moment as the head, so the rest is read as above.
  *
  * With --kept-by, diverged replicas are the copy (export_kept.c). */
 #ifndef CTL_EXPORT_H
@@ -18,7 +21,8 @@
 #include "whole/spool.h"
 #include "whole/whole.h"
 
-#define HELD_MAX 2000u
+#define HELD_MAX    2000u
+#define LOSE_MOMENT "--lose moment"
 
 /* Lines that wait until the servers have described their items. */
 struct held {
@@ -44,7 +48,10 @@ struct exporter {
     struct layouts layouts;
     struct held held, heads;  /* those of the list, and those of export_copy.c */
     const json_t *definition; /* at the start; NULL: the metadata has not responded */
+    int needs_moment;         /* unless --lose moment was given */
     int needs_copy, is_replaced;
+    int is_comparing; /* the file has further lines, which the export must repeat */
+    int is_futile;    /* to continue the file */
     /* For an export by key. */
     int is_by_key, has_next_part;
     struct sorter parts;            /* their lines, with tags */
@@ -92,6 +99,13 @@ static inline int export_selects(const struct exporter *e, const struct describe
  * if they cannot get their items as of one moment. */
 enum outcome export_copy(struct exporter *e);
 enum outcome export_key(struct exporter *e, const struct kvs_item *head);
+
+/* The present position in the table's change feed; "" if it cannot be had. */
+const char *moment_mark(const struct exporter *e);
+int moment_lasts(const struct exporter *e, const char *mark); /* nothing was written since */
+/* Whether what was listed since the mark has the values of one moment, which is so if at most one
+ * key has changed. Expiry times may still be of different moments. */
+int moment_has_values(struct exporter *e, const char *mark);
 
 typedef enum outcome (*lines_fn)(void *arg, size_t table,
                                  struct kvs_slice lines); /* as pull.take */

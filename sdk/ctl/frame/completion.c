@@ -193,7 +193,7 @@ enum outcome complete_run(struct ctl *ctl)
             for (const char *const *name = contexts_names(ctl); *name != NULL; name++) {
                 offer(begin, *name);
             }
-        } else if (option->type == OPTION_CHOICE) {
+        } else if (option->type == OPTION_CHOICE || option->type == OPTION_CHOICES) {
             offer_choices(ctl, begin, option->value);
         }
     } else if (*begin == '-') {

@@ -40,6 +40,7 @@ enum option_type {
     OPTION_DURATION, /* 30s */
     OPTION_TTL,      /* 30s, none */
     OPTION_CHOICE,   /* one of the words in `value` */
+    OPTION_CHOICES,  /* several of them, with commas */
 };
 
 struct option_row {
@@ -179,6 +180,7 @@ struct ctl {
     size_t failure_count;
     char waits_for[160];  /* what a request is waiting for: "a leader"; or "" */
     enum outcome outcome; /* of the last failure */
+    int has_lost;         /* see ctl_lose */
     json_t *problem;      /* -o json: the failure being reported; or NULL */
     json_t *answered;     /* the server's problem document, which becomes `problem`; or NULL */
 };
@@ -327,6 +329,15 @@ const char *start_command(struct ctl *ctl, const char *kind);
 /* Quotes an argument of `c`, which may be NULL, without the password in an address of Redis. */
 char *quoted_argument(struct ctl *ctl, const struct command *c, const char *word);
 
+/* ---- loss.c ---------------------------------------------------------------------------------- */
+
+/* The way to report data that a command skips, cuts or loses. `consent` is the option that accepts
+ * this loss, such as "--lose changes" or "--more-files"; NULL: none does. If that was given, this
+ * prints a warning and returns DONE. Otherwise it fails and returns REFUSED. The command may still
+ * finish its other work, but can no longer exit with 0. */
+enum outcome ctl_lose(struct ctl *ctl, const char *consent, const char *fmt, ...) KVS_PRINTF(3, 4);
+int loss_is_accepted(const struct ctl *ctl, const char *consent);
+
 /* ---- output.c, text.c ------------------------------------------------------------------------ */
 
 enum color { PLAIN, RED, AMBER, FAINT, ACCENT, BOLD };
@@ -350,7 +361,8 @@ int put_response(struct ctl *ctl, const json_t *o, const char *name);
 int for_people(const struct ctl *ctl);
 /* Prints a sentence such as "created notes" for people, unless -q was given. */
 void tell(struct ctl *ctl, const char *fmt, ...) KVS_PRINTF(2, 3);
-/* Prints a line about something that does not stop the command, even with --quiet. */
+/* Prints a line about something that does not stop the command, even with --quiet. It is not for
+ * lost data, which takes ctl_lose. */
 void ctl_warn(struct ctl *ctl, const char *line);
 
 char *number_text(struct ctl *ctl, uint64_t n);        /* 1,204,311 */

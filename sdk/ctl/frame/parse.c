@@ -111,6 +111,16 @@ static int choice_index(const char *choices, const char *value)
     return -1;
 }
 
+static int are_choices(struct ctl *ctl, const char *choices, struct kvs_slice list)
+{
+    do {
+        if (choice_index(choices, kvs_arena_strdup(&ctl->arena, kvs_list_next(&list, ','))) < 0) {
+            return 0;
+        }
+    } while (list.len > 0);
+    return 1;
+}
+
 /* Returns the end of a message that suggests one of the choices, or "". */
 static const char *choice_guess(struct ctl *ctl, const char *choices, const char *value,
                                 char guess[KVS_GUESS_SIZE])
@@ -169,6 +179,9 @@ static enum outcome check_value(struct ctl *ctl, const struct option_row *o, con
     case OPTION_CHOICE:
         want = choice_index(o->value, value) < 0 ? o->value : NULL;
         hint = choice_guess(ctl, o->value, value, guess);
+        break;
+    case OPTION_CHOICES:
+        want = are_choices(ctl, o->value, v) ? NULL : o->value;
         break;
     default:
         break;

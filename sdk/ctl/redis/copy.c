@@ -114,6 +114,7 @@ static uint32_t file_read(struct move *m, FILE *file, const char *path, const ch
                     !m->has_written ? ". Nothing was written" : "");
     }
     m->is_base = r.is_base;
+    m->has_indexes = r.has_indexes;
     if (r.lacks_checksum && !m->is_survey && is_fine(&m->trouble)) {
         move_note(m, NULL, "the file has no checksum, so damage within a value cannot be detected");
     }
@@ -153,6 +154,11 @@ static void file_survey(struct move *m, FILE *file, const char *path)
             m, NULL, LAPSE_LOG,
             "this is the base of an append-only log, and lacks the changes in its other files. "
             "Start Redis on a copy of its folder, and copy from redis://HOST:PORT");
+    }
+    if (m->has_indexes && m->pattern == NULL && is_fine(&m->trouble)) {
+        move_risk(m, NULL, LAPSE_INDEXES,
+                  "the file has search indexes, which only a server can show. Start Redis on a "
+                  "copy of it, and copy from redis://HOST:PORT");
     }
 }
 
@@ -320,6 +326,7 @@ static void copy_once(struct move *m)
     int is_shared = m->has_fixed_routes || m->pattern != NULL; /* with other programs */
 
     writer_flush(m->sink);
+    move_check_link(m, 1);
     if (has_changed && (!is_shared || verify_any_differs(m))) {
         move_risk(m, NULL, LAPSE_CHANGES,
                   textf(m->ctl,
@@ -365,6 +372,7 @@ static void side_write(struct move *m, const char *path)
     struct sizer *sizer = NULL;
 
     check_sides(m);
+    move_check_link(m, !option_set(m->ctl, "follow"));
     if (m->target->kind == &SERVER_SIDE) {
         check_json_target(m);
     }
@@ -509,6 +517,7 @@ static const struct option_row COPY_OPTIONS[] = {
 static const struct option_row VERIFY_OPTIONS[] = {
     {"as-json", "PATTERN", "these documents must be JSON keys there;\nmay be repeated",
      OPTION_TEXT},
+    {"lose", "changes", "accept a replica without a link to its primary", OPTION_CHOICES},
     OPTIONS_OF_KEYS,
     {NULL, NULL, NULL, 0},
 };

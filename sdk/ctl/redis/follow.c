@@ -253,12 +253,10 @@ static int recover(struct follower *f)
         f->has_swept = 1;
     }
     if (m->target->is_in_doubt && is_fine(&m->trouble)) {
-        move_warn(
-            m, NULL,
-            textf(m->ctl,
-                  "%s does not allow CLIENT INFO and CLIENT KILL, so a write may still arrive "
-                  "on the lost connection: run kvsctl redis verify before you use the copy",
-                  m->target->label));
+        (void)ctl_lose(m->ctl, "--lose changes", /* going on, so that verify can pass */
+                       "%s does not allow CLIENT INFO and CLIENT KILL, so a write may still arrive "
+                       "on the lost connection: run kvsctl redis verify before you use the copy",
+                       m->target->label);
         m->target->is_in_doubt = 0;
     }
     return is_fine(&m->trouble);
@@ -279,7 +277,7 @@ static void check_replicas(struct follower *f)
 
     if (kvs_slice_eq_str(info_value(info, "role"), "master") &&
         number_of(info_value(info, "connected_slaves")) < f->replica_count) {
-        move_warn(m, NULL,
+        move_risk(m, NULL, LAPSE_CHANGES,
                   textf(m->ctl,
                         "%s has lost a replica. If that is the primary now, the copy lacks its "
                         "writes: copy again from there, with --replace",
@@ -410,7 +408,7 @@ void follow_conclude(struct move *m)
             "the copy differs from %s, so do not switch. Has a program written to either side?",
             m->source->label);
     }
-    if (is_fine(&m->trouble)) {
+    if (is_fine(&m->trouble) && !m->ctl->has_lost) {
         move_say(
             m, textf(m->ctl,
                      "no changes for %u s; compared %s. Start the programs with the address of %s.",

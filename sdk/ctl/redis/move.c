@@ -300,7 +300,7 @@ void move_lose(struct move *m, const struct key *key, enum loss loss)
     kvs_buf_fini(&what);
     /* A key that is followed comes again with each change. */
     m->tally.losses[loss] += print_once(m, "warning", key, text) || m->follower == NULL;
-    if (!m->is_survey && (m->allowed & 1u << loss) == 0) {
+    if (!m->is_survey && !move_allows(m, loss)) {
         trouble_set(
             &m->trouble, REFUSED,
             "the copy has stopped there. To go on without that, add --lose %s%s", LOSS_NAMES[loss],
@@ -628,18 +628,29 @@ struct move *move_open(struct ctl *ctl, const char *source, const char *target)
 
         KVS_SIDE.try_database(kvs, kvs == m->source ? m->routes[i].from : m->routes[i].to);
     }
-    if (m->source != NULL && side_is_orphan(m->source)) {
-        move_warn(m, NULL,
-                  textf(ctl, "%s is a replica without a link to its primary, so it may lack keys",
-                        m->source->label));
-    }
     return m;
+}
+
+void move_check_link(struct move *m, int is_final)
+{
+    const char *text;
+
+    if (m->source == NULL || !is_fine(&m->trouble) || !side_is_orphan(m->source)) {
+        return;
+    }
+    text = textf(m->ctl, "%s is a replica without a link to its primary, so it may lack changes",
+                 m->source->label);
+    if (is_final) {
+        move_risk(m, NULL, LAPSE_CHANGES, text);
+    } else {
+        move_note(m, NULL, text);
+    }
 }
 
 enum outcome move_close(struct move *m)
 {
     if (!m->is_sampling && move_has_evicted(m)) {
-        move_warn(
+        move_note(
             m, NULL,
             textf(
                 m->ctl,

@@ -45,9 +45,8 @@ static void read_record(struct rdb *r, uint32_t code, struct key *key)
     case RDB_FREQUENCY:
         (void)rdb_fixed(r, 1);
         break;
-    case RDB_MODULE_DATA: /* it belongs to no key; for example, the definition of an index */
-        rdb_skip_lengths(r, 3);
-        rdb_skip_module(r);
+    case RDB_MODULE_DATA:
+        rdb_read_module_data(r);
         break;
     default:
         if (code == RDB_LIBRARY || rdb_is_type(r, code)) {

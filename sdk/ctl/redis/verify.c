@@ -529,6 +529,7 @@ enum outcome verify_run(struct ctl *ctl)
     struct comparison c = {.move = m, .shown = for_people(ctl) ? NULL : json_array()};
     enum outcome how;
 
+    move_check_link(m, 1);
     m->is_survey = 1;
     for (size_t i = 0;
          !m->has_fixed_routes && !m->source->is_cluster_node && i < m->target->database_count;
@@ -544,6 +545,8 @@ enum outcome verify_run(struct ctl *ctl)
     compare_all(&c, UINT64_MAX);
     indexes_compare(m, index_report, &c);
     move_note_unused_patterns(m);
+    m->is_survey = 0;
+    move_check_link(m, 1);
     how = move_close(m);
     if (how == DONE && !for_people(ctl)) {
         put_new(ctl,

@@ -94,9 +94,12 @@ with contextlib.ExitStack() as all_backups:
     for name in archive.files("tables/*/backups/*"):
         all_backups.enter_context(damaged(name, flip))
     refused("is damaged")
-for change in (None, flip):
-    with damaged(archive.files("clusters/*")[0], change):
-        new.restores(archive, "orders", None, model.items)
+with damaged(archive.files("clusters/*")[0], None):
+    new.restores(archive, "orders", None, model.items)
+with damaged(archive.files("clusters/*")[0], flip):
+    refused("orders cannot be restored beyond")
+    new.ctl("archive", "status", archive.where, status=8, says="not known how far the archive goes")
+    new.restores(archive, "orders", None, model.items, "--lose", "changes")
 with damaged("kvs-archive", lambda _: b"kvs-archive-5\n"):
     refused("a newer kvs may have written it")
 

@@ -107,6 +107,15 @@ def consumers_keep_their_keys(server: Server, model: Model) -> None:
         server.send("POST", "/v1/tables", {"name": "wrong", "partitions": partitions, "roots": roots}, 400)
 
 
+def lacks_changes(archive: Folder, why: str, before: dict) -> None:
+    """The restore fails, unless it is asked for the earlier state."""
+    for tables in [], ["t"], ["t", "--dry-run"]:
+        check(restore_all(archive, *tables, status=1, says=why) == {}, "nothing is restored")
+    moment = new.complaint.split("--at ")[1].split()[0]
+    check(restore_all(archive, "t", "--at", moment) == {"t": before}, "the advised moment has what was before the split")
+    check(restore_all(archive, "--lose", "changes", says=why) == {"t": before}, "so has a restore that accepts the loss")
+
+
 def all_tables_restore_without_a_new_backup() -> None:
     """The backup from before the split serves, however old it gets, until there is another."""
     archive = Folder("slow")
@@ -132,8 +141,9 @@ def all_tables_restore_without_a_new_backup() -> None:
     unjoined = Folder("unjoined")  # as 0.6.0 leaves it
     shutil.copytree(archive.where, unjoined.where)
     os.remove(successor.replace(archive.where, unjoined.where) + "/changes/0000000000.lz4")
-    check(restore_all(unjoined, says="t has no backup since") == {"t": before}, "all tables have what was before the split")
-    new.ctl("restore", unjoined.where, "t", "--dry-run", says="t has no backup since")
+    lacks_changes(unjoined, "it has no backup since", before)
+    shutil.rmtree(successor.replace(archive.where, unjoined.where))
+    lacks_changes(unjoined, f"{os.path.basename(successor)}' is missing", before)
 
     os.remove(successor + "/items")
     server.start(SHORT_KEEP)

@@ -183,7 +183,7 @@ printf '[\n {"key": "app/host", "flags": 0, "value": "ZGIubG9jYWw="},\n {"key": 
     takes Consul $'app/ \napp/host db.local' --from consul
 printf '{"key":"app/host","flags":0,"value":"ZGIubG9jYWw="}\n' | refuses 'an export of Consul' '--from consul'
 printf '{"header":{},"kvs":[{"key":"YQ==","lease":7}]}{"header":{}}\n{"kvs":[{"key":"Yg=="}],"more":true}' |
-    takes 'responses of etcd' $'a \nb ' --from etcd --ignore lease
+    takes 'responses of etcd' $'a \nb ' --from etcd --ignore lease --more-files
 warned 'more items follow'
 printf '{"kvs":[{"key":"YQ==","lease":7}]}' | refuses 'a lease' "no member 'lease'" --from etcd
 printf '[{"Key":"a","Flags":0,"Value":"Pz8\\/"},{"Key":"b/","Value":null}]' | takes "Consul's API" $'a ???\nb/ ' --from consul

@@ -2,6 +2,7 @@
 """An import says what it has guessed and, if it fails, what it has written."""
 import itertools
 import json
+import time
 
 import pytest
 from harness import SmallCluster
@@ -68,10 +69,59 @@ def test_no_guess_puts_a_deadline_decades_back(bring, until):
     assert len(items) == 1 and "read as seconds" in said, said
 
 
-@pytest.mark.parametrize("until, warns", [(3600, True), (1700000000, False)])
-def test_a_guess_far_in_the_past_is_named(bring, until, warns):
-    said, items = bring([{"id": "a", "until": until}], "--key id --expires until")
-    assert (items, "decades ago" in said) == ([], warns), said
+@pytest.mark.parametrize(
+    "until, status", [(3600, 1), ("86400", 1), (1700000000, 0), ("1990-01-01", 0)]
+)
+def test_a_guess_far_in_the_past_is_refused(bring, until, status):
+    records = [{"id": "a", "until": until}]
+    said, items = bring(records, "--key id --expires until", status)
+    assert (items, "decades ago" in said) == ([], status == 1), said
+
+
+def test_what_dynamodb_keeps_is_imported(bring):
+    now = int(time.time())
+    kept = {"N": now - 6 * 366 * 86400}, {"N": 3600}, {"N": 0}, {"N": -1}
+    kept += {"S": now - 60}, {"N": (now - 60) * 1000}, {"S": "2020-01-01T00:00:00Z"}
+    records = [
+        {"Item": {"id": {"S": str(n)}, "ttl": {k: str(v) for k, v in ttl.items()}}}
+        for n, ttl in enumerate([{"N": now - 60}, {"N": now + 9000}, *kept])
+    ]
+    _, items = bring(records, "--from dynamodb --key id --expires ttl")
+    wanted = [(now + 9000) * 1000] + [None] * len(kept)
+    assert [item["expires_at"] for item in items] == wanted
+
+
+def test_a_short_row_needs_consent(bring):
+    text = "id,name,city\n1,ann,\n2,bob"
+    said, items = bring(text, "--key id", status=1)
+    assert "--lose cells" in said and [item["key"] for item in items] == ["1"]
+    assert len(bring(text, "--key id --lose cells")[1]) == 2
+    bring(text, "--key id --lose rows", status=2)
+
+
+@pytest.mark.parametrize(
+    "value, entries, status",
+    [
+        ("bytes", ["woods"], 1),
+        ({"a": "x"}, ["x", "woods"], 1),
+        ({"a": 1}, ["1"], 1),
+        ({"a": [{"b": "x"}, [], 1.0]}, ["x", 1], 0),
+        ({"a": "x", "b": 2}, [["x", 2]], 0),
+    ],
+)
+def test_entries_need_their_index_unless_the_value_has_them(
+    bring, value, entries, status
+):
+    records = [{"key": "a", "value": value, "indexes": {"album": entries}}]
+    said, items = bring(records, "", status)
+    assert (len(items), "--add-index album" in said) == (1 - status, status == 1)
+    assert len(bring(records, "--ignore indexes")[1]) == 1
+
+
+def test_a_further_page_needs_consent(bring):
+    page = [{"header": {}, "kvs": [{"key": "YQ=="}], "more": True}]
+    assert "--more-files" in bring(page, "--from etcd", status=1)[0]
+    assert len(bring(page, "--from etcd --more-files")[1]) == 1
 
 
 def dated(*dates):

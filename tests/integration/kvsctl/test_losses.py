@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A copy from Redis that would lose data fails before it writes, unless --lose allows it."""
+import string
+
 import pytest
 from harness import SmallCluster
 
@@ -55,3 +57,29 @@ def test_a_merge_replaces_nothing_that_differs(server, tmp_path, number, from_fi
     assert target("LRANGE", "queue", 0, -1) == [b"s1"]
     status, said = server.ctl(*merge)
     assert status == 0, said
+
+
+def module_record(name, values):
+    letters = string.ascii_uppercase + string.ascii_lowercase + string.digits + "-_"
+    number = sum(letters.index(c) << 58 - 6 * i for i, c in enumerate(name)) | 1
+    return b"\xf7\x81" + number.to_bytes(8, "big") + b"\2\1" + values + b"\0"
+
+
+@pytest.mark.parametrize(
+    "module, values, has_indexes",
+    [
+        ("ft_index0", b"\2\0", False),
+        ("ft_index0", b"\2\1\5\1i", True),
+        ("Vk-Search", b"\2\1\2\1\5\1i", True),
+        ("scdtype00", b"\2\1\5\1i", False),
+    ],
+)
+def test_the_search_indexes_of_a_file(server, tmp_path, module, values, has_indexes):
+    path, keys = tmp_path / "dump.rdb", b"\xfe\x07\x00\x01k\x01v\xff"
+    path.write_bytes(b"REDIS0011" + module_record(module, values) + keys + bytes(8))
+    database(server, 7)("FLUSHDB")
+    status, said = server.ctl("redis", "copy", str(path))
+    assert (status, "--lose indexes" in said) == (has_indexes, has_indexes), said
+    if has_indexes:
+        assert server.ctl("redis", "copy", str(path), "--lose", "indexes")[0] == 0
+    assert database(server, 7)("GET", "k") == b"v"

@@ -341,7 +341,7 @@ def imports_take_collections_in_any_form():
         r("FLUSHDB") if is_empty else r("HSET", "h", "later", 1)
         shortly("the parts are gone", lambda e=is_empty: not e or not exported("redis-14"))
         cuts = [0, size, 2 * size, len(lines) - 2, len(lines)]
-        said = [subprocess.run(server.kvsctl_words("import", "redis-14"), input=b"".join(lines[begin:end]), capture_output=True, check=True).stderr
+        said = [subprocess.run(server.kvsctl_words("import", "redis-14", "--more-files"), input=b"".join(lines[begin:end]), capture_output=True, check=True).stderr
                 for begin, end in itertools.pairwise(cuts)]
         check(b"--incomplete" in said[0] and contents() == before, f"after an export that was cut at {cuts}: {said}")
     for text in (lines, lines[::-1]):
@@ -373,7 +373,7 @@ def a_refused_import_leaves_a_collection():
 
 def imported(table, *files, flags=()):
     """Imports one file after the other. Returns the exit code and the warnings of each."""
-    runs = [subprocess.run(server.kvsctl_words("import", table, *flags), input=b"".join(lines), capture_output=True, check=False) for lines in files]
+    runs = [subprocess.run(server.kvsctl_words("import", table, "--more-files", *flags), input=b"".join(lines), capture_output=True, check=False) for lines in files]
     return [(done.returncode, done.stderr) for done in runs]
 
 
@@ -583,10 +583,10 @@ def cut_exports_agree_with_a_model():
 
 
 def exports_keep_collections_whole():
-    def resume(lines):
+    def resume(lines, *words):
         path = pathlib.Path(server.work, "export")
         path.write_bytes(b"".join(lines))
-        done = server.kvsctl("export", "redis-7", "--prefix", "q:", "--resume", path)
+        done = server.kvsctl("export", "redis-7", "--prefix", "q:", "--resume", path, *words)
         check(not done.stderr, done.stderr)
         return path.read_bytes()
 
@@ -601,7 +601,7 @@ def exports_keep_collections_whole():
         check(resume(lines[:count]) == export, f"an export that continues after line {count} differs")
     r.gives(1, "SREM", "q:set", 0)
     r.gives(1, "SADD", "q:set", "later")
-    check(resume(lines[:2]) == kvsctl("export", "redis-7", "--prefix", "q:"), "a head is continued with later members")
+    check(resume(lines[:2], "--lose", "moment") == kvsctl("export", "redis-7", "--prefix", "q:"), "a head is continued with later members")
     kvsctl("import", "redis-7", "--if-absent", text=export)
     check(sorted(r("SMEMBERS", "q:set")) == sorted(members[1:] + [b"later"]), "a set that was kept has changed")
     kvsctl("import", "redis-7", text=export)

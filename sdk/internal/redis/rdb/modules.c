@@ -19,9 +19,10 @@
 #define LETTER_COUNT    9u
 #define ESCAPED_AT_ONCE 4096u
 
-void rdb_skip_module(struct rdb *r)
+/* `tag` is that of the next value, and has been read. */
+static void values_skip(struct rdb *r, uint64_t tag)
 {
-    for (uint64_t tag = rdb_length(r); tag != TAG_END && rdb_is_ok(r); tag = rdb_length(r)) {
+    for (; tag != TAG_END && rdb_is_ok(r); tag = rdb_length(r)) {
         if (tag == TAG_SIGNED || tag == TAG_UNSIGNED) {
             (void)rdb_length(r);
         } else if (tag == TAG_FLOAT || tag == TAG_DOUBLE) {
@@ -32,6 +33,11 @@ void rdb_skip_module(struct rdb *r)
             rdb_damaged(r, "the data of a module");
         }
     }
+}
+
+void rdb_skip_module(struct rdb *r)
+{
+    values_skip(r, rdb_length(r));
 }
 
 static void tag_expect(struct rdb *r, enum rdb_tag expected)
@@ -405,6 +411,23 @@ void rdb_read_module_id(struct rdb *r, struct key *key)
         r->module_version <= VERSION_CBOR) {
         key->kind = KIND_DOCUMENT;
     }
+}
+
+/* RediSearch begins with the number of its indexes. valkey-search saves nothing without one. */
+void rdb_read_module_data(struct rdb *r)
+{
+    struct key module = {0};
+    uint64_t tag;
+
+    rdb_read_module_id(r, &module);
+    rdb_skip_lengths(r, 2); /* whether it precedes or follows the keys */
+    tag = rdb_length(r);
+    r->has_indexes |= strcmp(module.type, "Vk-Search") == 0 && tag != TAG_END;
+    if (strcmp(module.type, "ft_index0") == 0 && tag == TAG_UNSIGNED) {
+        r->has_indexes |= rdb_length(r) > 0;
+        tag = rdb_length(r);
+    }
+    values_skip(r, tag);
 }
 
 void rdb_read_document(struct rdb *r)

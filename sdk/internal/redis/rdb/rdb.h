@@ -114,10 +114,10 @@ struct rdb {
     size_t work;
     int is_valkey, is_in_key, is_stopped;
     int is_base; /* the file belongs to an append-only log, and lacks the changes after it */
-    int lacks_checksum;
-    uint64_t earliest_ms;    /* of the deadlines in the current hash */
-    uint64_t module_version; /* of the current value of a module */
-    struct id top;           /* of the last entry of the current stream */
+    int lacks_checksum, has_indexes; /* the latter: a search module has saved some */
+    uint64_t earliest_ms;            /* of the deadlines in the current hash */
+    uint64_t module_version;         /* of the current value of a module */
+    struct id top;                   /* of the last entry of the current stream */
     struct kvs_buf name, first, second, packed, words;
     /* Why the reading has ended early, or "". After that, all reads return zeros. */
     char wrong[240];
@@ -128,6 +128,8 @@ void rdb_fini(struct rdb *r);
 int rdb_is_type(const struct rdb *r, uint32_t code);
 /* Passes on what follows a type, or RDB_LIBRARY. Sets the kind and the name of the key. */
 void rdb_read_key(struct rdb *r, uint32_t code, struct key *key);
+/* Skips what follows RDB_MODULE_DATA, which belongs to no key, and sets has_indexes. */
+void rdb_read_module_data(struct rdb *r);
 /* Skips what a module has saved: values, each after its tag. */
 void rdb_skip_module(struct rdb *r);
 

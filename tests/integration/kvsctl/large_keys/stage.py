@@ -145,6 +145,10 @@ class Table:
             assert told["read"] == sum(told[end] for end in ends)
         return done.stderr.decode()
 
+    def load_part(self, lines, *words, status=0):
+        """The same for one of several files."""
+        return self.load(lines, "--more-files", *words, status=status)
+
     def check(self, *words, status=0):
         return json.loads(self.run("check", "--keys", *words, status=status).stdout)
 

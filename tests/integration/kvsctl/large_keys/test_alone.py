@@ -39,7 +39,7 @@ def test_a_busy_key(stage: Stage, tmp_path: Path, lost_count: int) -> None:
     assert target.redis("EXISTS", "a", "busy2", "z") == 3
     assert target.redis("HLEN", "busy") == (0 if has_failed else 201)
     file.write_bytes(done.stdout)
-    source.run("export", "--resume", file)
+    source.run("export", "--resume", file, "--lose", "moment")
     assert file.read_bytes() == b"".join(source.export())
 
 
@@ -122,7 +122,7 @@ def test_a_repair_needs_little_memory(
         assert status == 0 and 149_900 < r("SCARD", "ids") < 150_000, said
 
 
-def test_without_room_skipped_lines_win_and_renames_are_named(
+def test_without_room_skipped_lines_win_and_a_rename_fails_the_export(
     stage: Stage, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     source, target = (
@@ -135,4 +135,5 @@ def test_without_room_skipped_lines_win_and_renames_are_named(
     target.load(lines, "--skip", str(len(lines)))
     assert target.redis("DBSIZE") == 0
     with stage.relay.acting(b"%FFm", lambda _: source.redis("RENAME", "k9", "a"), [1]):
-        assert b"'k9' was renamed to 'a'" in source.run("export").stderr
+        done = source.run("export", status=1)
+    assert b"--lose moment" in done.stderr and done.stdout.endswith(b'{"key')

@@ -27,11 +27,11 @@ def test_a_failed_export_fails_the_import(stage, table):
 
 @pytest.mark.blocks
 def test_an_incomplete_key_is_added_on_request(table):
-    said = table.load(file := table.export()[:102])
+    said = table.load_part(file := table.export()[:102])
     assert "'s'" in said and "--incomplete" in said
     assert "was left as it is" in table.load([], "--incomplete", status=1)
     assert sizes(table) == (300, 300) and table.check()["waiting"] == 0
-    table.load(file)
+    table.load_part(file)
     table.redis("DEL", "s")
     table.load([line_of({"key": "other", "value": "1"})], "--incomplete")
     assert sizes(table) == (0, 0)
@@ -41,26 +41,34 @@ def test_an_incomplete_key_is_added_on_request(table):
 
 @pytest.mark.blocks
 def test_parts_without_a_head_are_dropped_on_request(table):
-    table.load(table.export()[100:])
+    table.load_part(table.export()[100:])
     assert "were dropped" in table.load([], "--incomplete")
     assert table.check()["waiting"] == 0
 
 
+@pytest.mark.parametrize("cut", [slice(-1), slice(1, None)], ids=["end", "head"])
+def test_a_cut_export_fails_the_import(stage, table, cut):
+    lines, target = table.export(), stage.table()
+    assert "--more-files" in target.load(lines[cut], status=1)
+    assert not target.load(lines)
+    assert sizes(target) == (300, 300)
+
+
 def test_a_waiting_head_keeps_its_condition(table):
-    table.load((lines := table.export())[:100], "--if-absent")
+    table.load_part((lines := table.export())[:100], "--if-absent")
     table.redis("SADD", "s", "later")
     table.load(lines[100:])
     assert sizes(table) == (301, 301) and table.check()["waiting"] == 0
 
 
 def test_a_later_line_beats_a_waiting_head(table):
-    table.load((lines := table.export())[:100])
+    table.load_part((lines := table.export())[:100])
     table.load(lines[100:] + [line_of({"key": "s", "value": "later"})])
     assert table.redis("GET", "s") == b"later"
     table.redis("DEL", "s")
     table.redis("SADD", "s", *range(400))
     later = table.export()
-    table.load(lines[:100])
+    table.load_part(lines[:100])
     table.load(lines[100:] + later)
     assert sizes(table) == (400, 400) and table.check()["waiting"] == 0
 
@@ -68,7 +76,7 @@ def test_a_later_line_beats_a_waiting_head(table):
 def test_a_cut_key_needs_its_room_once(stage):
     source, target = stage.table(), stage.table(max_bytes=3 << 20)
     source.redis("RPUSH", "k", *["v" * 10_000] * 200)
-    target.load((lines := source.export())[:100])
+    target.load_part((lines := source.export())[:100])
     target.load(lines[100:])
     assert target.redis("LLEN", "k") == 200
 
@@ -78,7 +86,7 @@ def test_a_forgotten_file_of_an_older_export_comes_late(table):
     table.redis("SCRIPT", "LOAD", "return 1")  # its line follows the members
     lines = untagged(table.export())
     table.redis("SADD", "s", "later")
-    assert "lacks parts" in table.load(lines[:100] + lines[200:])
+    assert "lacks parts" in table.load_part(lines[:100] + lines[200:])
     assert sizes(table) == (301, 301)
     table.load(lines[100:200])
     assert sizes(table) == (300, 300)
@@ -89,13 +97,13 @@ def test_an_older_export_is_dealt_out_line_by_line(stage, table):
         table.redis("COPY", "s", key)
     lines, target = untagged(table.export()), stage.table()
     for file in lines[::2], lines[1::2]:
-        target.load(file)
+        target.load_part(file)
     assert contents(target) == contents(table)
 
 
 @pytest.mark.blocks
 def test_what_waits_expires_and_is_not_exported(table):
-    table.load((lines := table.export())[100:])
+    table.load_part((lines := table.export())[100:])
     assert [bool(item["expires_at"]) for item in table.items(b"\xffw")] == [True]
     assert table.export() == lines
     table.load(lines)
@@ -106,7 +114,7 @@ def test_what_waits_expires_and_is_not_exported(table):
 def test_a_dry_run_writes_nothing(stage, table):
     lines, target = table.export(), stage.table()
     assert not target.load(lines, "--dry-run")
-    assert "lacks parts" in target.load(lines[:9], "--dry-run")
+    assert "lacks parts" in target.load(lines[:9], "--dry-run", status=1)
     assert not target.items()
 
 
@@ -114,7 +122,7 @@ def test_a_dry_run_writes_nothing(stage, table):
 def test_a_file_waits_in_a_table_of_small_values(stage, table):
     lines, target = table.export(), stage.table(max_value_bytes=64)
     for file in lines[100:], lines[100:], lines[:100]:
-        target.load(file)
+        target.load_part(file)
     assert sizes(target) == (300, 300)
 
 
@@ -147,7 +155,7 @@ def test_a_cut_precedes_the_groups_of_a_stream(stage, rng, form, length):
         target = stage.table()
         for file in files:
             assert form is untagged or not contents(target)
-            target.load(file, "--if-absent")
+            target.load_part(file, "--if-absent")
         assert contents(target) == contents(source)
 
 
@@ -186,7 +194,7 @@ def test_parts_keep_their_partition_key(stage, scope):
     for files in [lines], [lines[1:], lines[:1]]:
         table.call("redis", "SADD s later", query)
         for file in files:
-            table.load(file)
+            table.load_part(file)
         assert table.call("redis", "SMEMBERS s", query).startswith(b"*2500")
         assert table.check()["keys"] == 1 and len(table.items()) == len(lines)
 

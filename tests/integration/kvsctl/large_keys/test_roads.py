@@ -34,6 +34,9 @@ class Trip:
     def load(self, lines, status=0):
         return self.target.load(lines, *self.flags, status=status)
 
+    def load_part(self, lines):
+        return self.target.load_part(lines, *self.flags)
+
     def cut(self, lines):
         """Into several files, often where one kind of item ends."""
         keys = [bytes_of(json.loads(line), "key") for line in lines]
@@ -97,7 +100,7 @@ def test_every_copy_is_lost(trip):
 
     with trip.stage.relay.acting(PAGE, end):
         with trip.stage.relay.acting(b"%FFm", lambda _: trip.writer.work(), range(15)):
-            lines = trip.source.export()
+            lines = trip.source.export("--lose", "moment")
     assert not trip.load(lines)
     trip.judge(True)
 
@@ -120,7 +123,7 @@ def test_the_table_is_replaced(trip, words, tmp_path):
     assert done.stdout.endswith(b'{"key') and b"was replaced" in done.stderr
     assert b"is newer" in source.run("export", "--resume", file, status=1).stderr
     os.utime(file, (4e9, 4e9))  # a copy of the file no longer shows its age
-    assert b"mixes two tables" in source.run("export", "--resume", file).stderr
+    assert b"has changed" in source.run("export", "--resume", file, status=1).stderr
     stage.server.api("DELETE", f"/v1/tables/{source.name}_replaced")
 
 
@@ -128,7 +131,7 @@ def test_the_export_is_resumed(trip, tmp_path):
     text, file = b"".join(trip.source.export()), tmp_path / "export"
     file.write_bytes(text[: trip.rng.randrange(len(text))])
     trip.writer.work(10)
-    trip.source.run("export", "--resume", file)
+    trip.source.run("export", "--resume", file, "--lose", "moment")
     assert not trip.load([file.read_bytes()])
     trip.judge(True)
 
@@ -145,7 +148,7 @@ def test_a_split_or_a_slow_clock_is_no_replacement(stage, tmp_path):
     table.http("PATCH", "", {"max_items": 100})
     table.http("PATCH", "", {"partitions": 2})
     shortly("it is split", lambda: table.http("GET")["partitions"] == 2)
-    table.run("export", "--resume", file)
+    table.run("export", "--resume", file, "--lose", "moment")
 
 
 def test_the_export_is_interrupted(trip):
@@ -165,7 +168,8 @@ def test_the_source_has_notifications(stage, rng):
     source.redis("CONFIG", "SET", "notify-keyspace-events", "Ex")
     lines = source.export()
     source.redis("CONFIG", "SET", "notify-keyspace-events", "")
-    assert "notify-keyspace-events" in target.load(lines)
+    assert "--lose notifications" in target.load(lines, status=1)
+    assert "notify-keyspace-events" in target.load(lines, "--lose", "notifications")
     assert contents(target) == contents(source)
 
 
@@ -179,13 +183,13 @@ def test_lines_come_in_any_order(trip):
 def test_files_come_in_any_order(trip):
     files = trip.cut(trip.source.export())
     for left, file in reversed(list(enumerate(trip.rng.sample(files, len(files))))):
-        trip.load(file)
+        trip.load_part(file)
         trip.judge(left == 0)
 
 
 def test_files_come_at_once(trip):
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(trip.load, trip.cut(trip.source.export())))
+        list(pool.map(trip.load_part, trip.cut(trip.source.export())))
     trip.judge(True)
 
 
@@ -195,13 +199,13 @@ def test_files_of_two_exports_are_mixed(trip):
     trip.writer.work(20)
     files += trip.cut(trip.source.export())
     for file in trip.rng.sample(files, len(files) - 2):
-        trip.load(file)
+        trip.load_part(file)
     trip.judge(False)
 
 
 def test_files_of_an_older_export_come_in_order(trip):
     for file in trip.cut(untagged(trip.source.export())):
-        trip.target.load(file)
+        trip.target.load_part(file)
     assert contents(trip.target) == trip.before | contents(trip.source)
 
 

@@ -167,6 +167,12 @@ def replicas():
     primary.stop()
     shortly("the link is down", lambda: b"master_link_status:down" in replica.c("INFO"))
     kvs.ctl("check", replica.url, status=8, says=f"Check that too: 127.0.0.1:{primary.port}")
+    kvs.ctl("copy", replica.url, status=1, says="--lose changes")
+    check(connect(kvs.port)("DBSIZE") == 0, "nothing is written")
+    kvs.ctl("copy", replica.url, "--lose", "changes", says="without a link")
+    kvs.ctl("verify", replica.url, status=1, says="--lose changes")
+    kvs.ctl("verify", replica.url, "--lose", "changes")
+    connect(kvs.port)("FLUSHALL")
     copy = Following(replica.url).wait_for("without a link to its primary").wait_for("following")
     copy.process.send_signal(signal.SIGUSR1)
     copy.wait_for("REPLICAOF NO ONE")
@@ -182,7 +188,7 @@ def failover():
     copy = Following(primary.url).wait_for("following")
     replica.c("REPLICAOF", "NO", "ONE")
     shortly("the replica has left", lambda: b"connected_slaves:0" in primary.c("INFO"))
-    copy.switch()
+    copy.switch(1)
     check("has lost a replica" in copy.said(), copy.said())
 
 
