@@ -22,6 +22,7 @@
 #define KVS_LEVEL_JOINT_RENAMES 12u /* several tables can be replaced in one step */
 #define KVS_LEVEL_PAUSES        12u /* a backup must pause transactions, or say that it need not */
 #define KVS_LEVEL_FINGERPRINTS  12u /* a restored table recognizes retries from before */
-#define KVS_LEVEL_POSITIONS     12u /* a consistent read can say since when its items are unchanged */
+#define KVS_LEVEL_POSITIONS     12u /* a consistent read can say since when nothing has changed */
+#define KVS_LEVEL_PRECEDENCE    12u /* transactions take turns when memory is short */
 
 #endif

@@ -155,19 +155,19 @@ struct feed {
     enum feed_phase phase; /* changes only between visits */
     /* Used only on the loop of the request. */
     uint32_t is_woken, has_place;
+    uint64_t kept_bytes;    /* see account_listen */
     uint32_t is_first;      /* it begins here, so it can have missed no changes yet */
     uint32_t is_at_leaders; /* its shares were made while feed_is_beginning */
     uint32_t is_reset;      /* the next page of a live query is a first one */
     uint32_t is_placing;    /* C5: this visit only finds the position of `copying` */
     uint32_t has_copied;    /* the copy has been completed since the last page */
     uint32_t is_stopping;   /* the server stops, so the request cannot wait */
-    struct kvs_wait wait;   /* in FEED_REST, and while a stream waits for memory */
+    struct kvs_wait wait;   /* in FEED_REST */
     /* Only for streams. */
     uint32_t form;      /* enum feed_form */
     uint32_t has_begun; /* the first page was sent, together with the status */
     uint64_t ends_ns;
     struct kvs_buf piece; /* the page being sent */
-    uint64_t piece_size;  /* number of bytes that this page adds to storage.pieces */
 };
 
 /* Whether this partition will be copied later. Until then, its changes are not needed. */
@@ -211,6 +211,9 @@ extern const struct kvs_mem_tag feed_memory;
 
 /* changes.c */
 
+/* Sets memory aside for f->part_count partitions, unless it has. Otherwise sets the response, and
+ * returns 0. feed_release gives it back. */
+int feed_memory_take(struct feed *f);
 /* Starts a request. Everything but its shares must be set. */
 void feed_begin(struct feed *f, const struct table *t);
 /* Starts to collect changes for the next page of a stream. */
