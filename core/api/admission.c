@@ -406,7 +406,7 @@ static int is_exempt(const struct kvs_request *req)
         return 1;
     }
     return (m->flags & KVS_METHOD_BODY_PIECES) != 0 || !KVS_HAS(req, slot) ||
-           req->loop != kvs__loop_current();
+           kvs__loop_current() == KVS_LOOP_NONE;
 }
 
 int kvs__admit(const struct kvs_host *host, struct kvs_request *req)

@@ -5,6 +5,7 @@
  * outcome, sometimes while its first attempt is under way, and sometimes long afterwards.
  *
  *   a repeated request gets the response that it had before
+ *   an item that is unchanged by its position belongs to the moment of the earlier read (T11)
  *   the history is strictly serializable, and no write is lost or applied twice (serial.c)
  *   at the end, no intent or decision is left */
 #include <inttypes.h>
@@ -39,11 +40,13 @@ struct order {
     const char *what, *method;
     struct operation ops[ACCOUNTS];
     uint32_t count;
-    uint32_t is_function; /* it reads, and then the client writes what it has computed */
+    uint32_t is_function;        /* it reads, and then the client writes what it has computed */
+    uint32_t goes_on;            /* it reads, and then the client reads ops[count] */
+    const struct order *earlier; /* of that further read; or NULL */
     uint32_t is_done;
     uint64_t begun;
     char key[16], account_key[8], reservation[16], body[BODY_SIZE];
-    const char *params[9];
+    const char *params[11];
     json_t *response; /* of its first success */
 };
 
@@ -66,6 +69,11 @@ static const char *table_of(uint32_t account)
 static int writes(const struct operation *op)
 {
     return op->role == PATCHES || op->role == PUTS;
+}
+
+static int is_write(const struct order *o)
+{
+    return writes(&o->ops[0]) || writes(&o->ops[1]);
 }
 
 /* ---- requests -------------------------------------------------------------------------------- */
@@ -229,7 +237,7 @@ static void results_take(struct order *o)
     if (o->count == ACCOUNTS && sum != (int64_t)ACCOUNTS * OPENING_BALANCE) {
         world_fail(o->all->world, "%s has the sum %" PRId64, o->what, sum);
     }
-    o->all->commit_count += (uint32_t)writes(&o->ops[0]);
+    o->all->commit_count += (uint32_t)is_write(o);
 }
 
 /* T11: writes two of the items that were read, if none of them has changed. */
@@ -246,7 +254,49 @@ static void function_commit(const struct order *read)
     if (read->reservation[0] != '\0') {
         param_add(o, "reservation", read->reservation);
     }
+    if (world_random(o->all->world, 2) == 0) { /* that needs a check as the first operation */
+        o->ops[2] = o->ops[0];
+        o->ops[0] = read->ops[2];
+        o->ops[0].role = CHECKS;
+        param_add(o, "KVS-If-Busy", "fail");
+    }
     commit_send(o);
+}
+
+static void further_read(void *earlier)
+{
+    const struct order *read = earlier;
+    struct order *o = order_new(read->all, "a further read", "transactions.read", 1);
+
+    read->all->open_count--;
+    o->ops[0] = read->ops[read->count];
+    o->earlier = read;
+    param_add(o, "KVS-Positions", "items");
+    body_print(o);
+    send(o);
+}
+
+/* T11: if the positions say so, both reads together have seen one moment. */
+static void moment_take(const struct order *o)
+{
+    const json_t *logs = json_object_get(json_array_get(o->earlier->response, 0), "logs");
+    const json_t *result = json_array_get(o->response, 0);
+    const char *log = json_string_value(json_object_get(result, "log"));
+    const json_t *position = log == NULL ? NULL : json_object_get(logs, log);
+    struct happening *h;
+
+    if (position == NULL ||
+        json_integer_value(json_object_get(result, "since")) > json_integer_value(position)) {
+        return;
+    }
+    h = happening_add(o);
+    h->what = "a function that only reads";
+    h->begun = o->earlier->begun;
+    for (uint32_t i = 0; i <= o->earlier->count; i++) {
+        const struct operation *op = i < o->earlier->count ? &o->earlier->ops[i] : &o->ops[0];
+
+        h->sightings[h->count++] = (struct sighting){op->account, 0, op->count, op->balance, 0};
+    }
 }
 
 static void order_end(struct order *o)
@@ -257,6 +307,9 @@ static void order_end(struct order *o)
     all->open_count--;
     if (o->is_function && o->response != NULL) {
         function_commit(o);
+    } else if (o->goes_on && o->response != NULL) {
+        all->open_count++;
+        world_after(all->world, world_random(all->world, THINK_MS * MS), further_read, o);
     } else {
         world_after(all->world, world_random(all->world, THINK_MS * MS), think, all);
     }
@@ -267,6 +320,9 @@ static void success_take(struct order *o, struct kvs_slice reply)
     o->response = json_loadb(reply.ptr, reply.len, 0, NULL);
     if (json_is_array(o->response)) {
         results_take(o);
+        if (o->earlier != NULL) {
+            moment_take(o);
+        }
     } else if (o->count == 0) {
         page_take(o);
     } else {
@@ -303,7 +359,7 @@ static void on_answer(struct exchange *x, int rc)
             world_after(x->world, world_random(x->world, AGAIN_MS * MS), send, o);
         }
         return;
-    } else if (o->is_done && writes(&o->ops[0])) {
+    } else if (o->is_done && is_write(o)) {
         repetition_judge(o, x);
     } else if (!o->is_done && status == 200) {
         success_take(o, x->reply);
@@ -344,6 +400,17 @@ static void read_some(struct transfers *all, uint32_t count, uint32_t is_functio
     send(o);
 }
 
+static void read_in_steps(struct transfers *all)
+{
+    struct order *o = order_new(all, "a consistent read", "transactions.read", ACCOUNTS / 2 + 1);
+
+    o->count--;
+    o->goes_on = 1;
+    param_add(o, "KVS-Positions", "logs");
+    body_print(o);
+    send(o);
+}
+
 static void plain_send(struct transfers *all, const char *what, const char *method, uint32_t count)
 {
     struct order *o = order_new(all, what, method, count);
@@ -363,14 +430,14 @@ static void think(void *transfers)
 {
     struct transfers *all = transfers;
     struct world *w = all->world;
-    uint64_t what = world_random(w, 20);
+    uint64_t what = world_random(w, 22);
     struct order *former = &all->orders[world_random(w, all->order_count + 1)];
 
     if (!all->is_running || all->order_count > ORDERS_MAX - 4 * CLIENTS ||
         all->happening_count > HAPPENINGS_MAX - 8 * CLIENTS) {
         return;
     }
-    if (former->is_done && writes(&former->ops[0]) && world_random(w, 4) == 0) {
+    if (former->is_done && is_write(former) && world_random(w, 4) == 0) {
         send(former);
     }
     if (what < 7) {
@@ -381,8 +448,10 @@ static void think(void *transfers)
         plain_send(all, "a get", "items.get", 1);
     } else if (what < 18) {
         plain_send(all, "a patch", "items.patch", 1);
-    } else {
+    } else if (what < 20) {
         plain_send(all, "a page", "items.list", 0);
+    } else {
+        read_in_steps(all);
     }
 }
 

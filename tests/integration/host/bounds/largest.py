@@ -13,6 +13,7 @@ from crowd import MIB, Words, http, redis
 
 COUNT, ELEMENT = 3000, 1000  # of a collection
 DOCUMENTS, VECTORS, DIMENSIONS = 30_000, 500, 768
+OWN_COUNT, OWN_SIZE = 8, 100_000  # documents of each client
 TAGS = 4  # copies of each key, in different partitions
 RANDOM = random.Random(1)
 VALUE = RANDOM.randbytes(16 * MIB)
@@ -179,7 +180,8 @@ def redis_request(row, client, more=()):
 
 def document(i):
     tags = [f"t{(i + k) % 5000}" for k in range(30)]
-    return {"status": "open", "title": f"{i:<100}", "tags": tags}
+    sums = {"group": i % 999, "a": i, "b": 1, "c": 2, "d": 3}
+    return {"status": "open", "title": f"{i:<100}", "tags": tags} | sums
 
 
 @functools.cache
@@ -208,11 +210,19 @@ def transaction(kind, table):
     ).encode()
 
 
+def own_patches(client):
+    """A small transaction on items that no other client uses, so it waits for none."""
+    keys = range(client * OWN_COUNT, (client + 1) * OWN_COUNT)
+    patches = [dict(table="own", op="patch", key=str(k), merge={"n": 1}) for k in keys]
+    return json.dumps(patches).encode()
+
+
 ORDERS, LARGE, NEW = "/v1/tables/orders", "/v1/tables/large", "/v1/tables/new"
 REDIS, RAW = "/v1/tables/redis-0", "application/octet-stream"
 COMMIT = "/v1/transactions"
 MOST = "max_bytes=67108864"
 EXAMINES = "max_examined=100000"
+SUMS = "count=true&stats=$.a,$.b,$.c,$.d&group_by=$.group,$.status"
 MERGE = "application/merge-patch+json"
 PATCH = json.dumps({"more": "x" * 3 * MIB}).encode()
 GET_LARGEST = b"*2\r\n$3\r\nGET\r\n$7\r\nlargest\r\n"
@@ -236,6 +246,7 @@ METHODS = {
         lambda i, _: http("GET", f"{LARGE}/items?prefix=largest&{MOST}"),
         lambda i, _: http("GET", f"{ORDERS}/items?count=true&{EXAMINES}"),
         lambda i, _: http("GET", f"{ORDERS}/items?where=@.no&{EXAMINES}"),
+        lambda i, _: http("GET", f"{ORDERS}/items?{SUMS}&{EXAMINES}"),
     ],
     "items.query": [
         lambda i, _: http(
@@ -268,6 +279,7 @@ METHODS = {
         ),
         lambda i, _: http("POST", COMMIT, transaction("deletes", "new")),
         lambda i, _: http("POST", COMMIT, transaction("patches", "large")),
+        lambda i, _: http("POST", COMMIT, own_patches(i)),
         lambda i, _: http(
             "POST",
             f"{COMMIT}?{MOST}",

@@ -3,6 +3,7 @@
 1.25 times its memory limit, some of the clients are served, and so is another one.
 
 The variable KVS_ROWS has a regular expression for the rows to send."""
+import contextlib
 import functools
 import os
 import re
@@ -12,8 +13,9 @@ import largest
 import pytest
 from crowd import IS_MEASURED, MIB, Words, http, peak_mib, send_at_once
 from harness import until
+from streams import live_streams
 
-LIMIT_MIB, BALLAST_MIB, CLIENTS = 512, 112, 100
+LIMIT_MIB, BALLAST_MIB, CLIENTS = 512, 32, 100
 SETTINGS = ["plugins.command.search={}", "plugins.command.json={}"]
 SETTINGS += ["plugins.procedure.redis.commands.timeout=60s"]
 ROWS = re.compile(os.environ.get("KVS_ROWS", ""))
@@ -56,6 +58,10 @@ class Stage:
         self.create("ballast")
         for i in range(BALLAST_MIB // 16):
             self.put(f"/v1/tables/ballast/items/{i}", largest.VALUE, largest.RAW)
+        self.create("own")
+        for i in range(CLIENTS * largest.OWN_COUNT):
+            document = {"text": os.urandom(largest.OWN_SIZE // 2).hex()}
+            server.must("PUT", f"/v1/tables/own/items/{i}", document)
         for at in range(0, largest.DOCUMENTS, 5000):
             puts = [
                 dict(op="put", key=f"d{i}", json=largest.document(i))
@@ -221,3 +227,14 @@ def test_method(stage, method, nth):
     for s in senders:
         if s.head and int(s.head[9:12]) not in served:
             assert b'"retryable":true' in s.head, s.head
+
+
+@pytest.mark.parametrize("table", ["orders", "own"])
+@pytest.mark.parametrize("window", [0, 0x3FFF0000], ids=["unread", "read"])
+def test_live_queries_over_grpc(stage, table, window):
+    """One connection carries many, so there are far more than a hundred."""
+    peak_mib(stage.server)
+    with contextlib.ExitStack() as stack:
+        assert live_streams(stack, stage.server, table, 7000, window) > 0
+        stage.get_is_answered()
+        check_peak(peak_mib(stage.server))
