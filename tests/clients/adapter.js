@@ -251,18 +251,18 @@ class Calls {
     }
   }
 
-  async watch([count], options) {
+  async watch([count], { do: calls, ...options }) {
     const watch = await this.table.watch(options.prefix, options);
-    await this.all(options.do);
+    await this.all(calls);
     const changes = [];
     while (changes.length < count) changes.push((await watch.next()).value);
     return changes.map(({ kind, key }) => `${kind} ${key}`);
   }
 
-  lock([key], options) {
+  lock([key], { do: calls, untilLost, fence, ...options }) {
     const work = async (lock) => {
-      while (options.untilLost && !lock.signal.aborted) await sleep(10);
-      return options.fence ? [lock.fence] : this.all(options.do);
+      while (untilLost && !lock.signal.aborted) await sleep(10);
+      return fence ? [lock.fence] : this.all(calls);
     };
     return this.tableFor(options).lock(key, work, options);
   }

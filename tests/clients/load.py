@@ -43,8 +43,8 @@ def main():
             ["transaction", ["get", pair[0]], *(["add", key, 1] for key in pair)],
             ["read", *(["get", key] for key in pair)],
         ]
-        want += [{"runs": 1, "got": [str(rounds) if rounds else False]}]
-        want += [[str(rounds + 1)] * 2]
+        want += [{"runs": 1, "got": [{"json": str(rounds)} if rounds else False]}]
+        want += [[{"json": str(rounds + 1)}] * 2]
         print(json.dumps(question | {"calls": calls}), file=client.stdin, flush=True)
         question = {}  # keep using the same client
         got = json.loads(client.stdout.readline().replace("[null]", "[false]"))

@@ -429,7 +429,7 @@ class Processes(unittest.TestCase):
         for thread in threads:
             thread.join()
         self.assertEqual(len(sums), 2)
-        self.assertEqual(self.table.get("shared").value, str(before + 3))
+        self.assertEqual(self.table.get("shared").value, before + 3)
 
     def test_a_lock_is_lost_while_the_machine_sleeps(self) -> None:
         awake = _lock._now

@@ -4,7 +4,7 @@
 // others that cannot apply to them, such as a ttl for a get.
 
 import { InvalidRequest } from './errors.js';
-import { isBytes } from './values.js';
+import { isBytes, toJson } from './values.js';
 
 interface Rule {
   takes: string[];
@@ -151,7 +151,7 @@ function storedFormOf(bound: unknown): unknown {
   const toJSON = typeof bound === 'object' && (bound as any)?.toJSON;
   const stored = typeof toJSON === 'function' ? toJSON.call(bound) : bound;
   if (['string', 'bigint', 'boolean'].includes(typeof stored)) return stored;
-  if (Number.isFinite(stored)) return stored;
+  if (Number.isFinite(stored)) return toJson(stored);
   return refuse(bound);
 }
 

@@ -271,7 +271,8 @@ static uint32_t add(struct state *s, const struct write_op *op)
     long long n = strtoll(s->value, &end, 10);
 
     if (!visible(s)) {
-        *s = (struct state){.there = 1, .type = "text/plain", .expires_at_ms = op->expires_at_ms};
+        *s = (struct state){
+            .there = 1, .type = "application/json", .expires_at_ms = op->expires_at_ms};
         (void)snprintf(s->value, sizeof s->value, "%d", (int)op->number);
         return WRITE_CREATED;
     }
