@@ -7,8 +7,9 @@ from released import Server, cases
 # Depend on the run, the machine or the version, so only their types are compared.
 VOLATILE = set("""instance created_at cluster_id seed expires_at registered_at heard_ms_ago incarnation
     node_epoch endpoints version retry_after_ms path abi help detail title summary now started_at term
-    next build id origin memory_bytes last_index commit_index applied_index match_index map_version
-    feature_level first_level former_leases_until next_table_id port at altered_at""".split())
+    next previous build id origin memory_bytes last_index commit_index applied_index match_index
+    map_version feature_level first_level former_leases_until next_table_id port at
+    altered_at""".split())
 HEADERS_LEFT_OUT = {"date", "content-length", "etag", "kvs-next", "kvs-partition", "kvs-request-id",
                     "kvs-expires-at", "kvs-map-version"}
 

@@ -115,8 +115,6 @@ def test_viewers_that_do_not_read_stop_no_other_stream(start, stack):
             server.must("PUT", f"/v1/tables/documents/items/d{i}", "x" * 500_000)
         lines = stream("chat").makefile("rb")
         assert shows("first")
-        for _ in range(100):
-            stream("documents")
-        unread = "kvs_storage_request_bytes"
-        until("their pages pile up", lambda: server.metric(unread) > 64 * MIB)
+        for viewer in [stream("documents") for _ in range(100)]:
+            until("a page waits", lambda: b"xxx" in viewer.recv(4096, socket.MSG_PEEK))
         assert shows("second") and shows("third")
