@@ -62,7 +62,9 @@ def backup(source, build, folder, then):
     """Restores the release's backup and imports its export: both must have the same values."""
     with Server(source, build, "standalone", folder + "/fresh") as server:
         server.kvsctl("restore", folder + "/backup", "users")
-        server.want(201, "POST", "/v1/tables", {"name": "imported"})
+        indexes = server.want(200, "GET", "/v1/tables/users")[1]["indexes"]
+        indexes = [{k: i[k] for k in ("name", "type", "path") if i.get(k)} for i in indexes]
+        server.want(201, "POST", "/v1/tables", {"name": "imported", "indexes": indexes})
         with open(folder + "/users.ndjson", "rb") as file:
             server.kvsctl("import", "imported", stdin=file)
         for table in ("users", "imported"):

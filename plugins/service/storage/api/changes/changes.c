@@ -234,8 +234,8 @@ static int somebody_rests(const struct feed *f)
     return n > 0;
 }
 
-/* About what the request keeps besides its changes, unless it has a connection of its own. The manual
- * allows for the memory of connections, but one of gRPC can carry a thousand requests. */
+/* About what the request keeps besides its changes, unless it has a connection of its own. The
+ * manual allows for the memory of connections, but one of gRPC can carry a thousand requests. */
 static uint64_t kept_bytes_of(const struct feed *f)
 {
     const struct kvs_request *req = f->req;

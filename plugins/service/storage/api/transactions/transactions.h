@@ -298,8 +298,8 @@ void coordinator_end(struct coordinator *c);
 /* Gives c->outcome to the client, and ends the coordinator. */
 void coordinator_respond(struct coordinator *c);
 
-/* precedence.c. Calls `then` later, when the coordinator has precedence or has waited in vain. If it
- * has that already, it only pauses. */
+/* precedence.c. Calls `then` later, when the coordinator has precedence or has waited in vain. If
+ * it has that already, it only pauses. */
 void precedence_await(struct coordinator *c, void (*then)(struct coordinator *c, uint32_t has_it));
 void precedence_end(struct coordinator *c);
 
