@@ -265,6 +265,29 @@ class Patches(WithTable):
         expected = Order([], [], Cash(2), 9, roles, None, 3, settings, {7: 1})
         self.assertEqual(self.orders.get("k").value, expected)
 
+    def test_a_patch_follows_the_rules_of_pydantic(self):
+        @pydantic.dataclasses.dataclass
+        class Note:
+            text: Optional[str]
+
+        class Range(pydantic.BaseModel, extra="allow"):
+            note: Note
+            low: int
+            high: int
+
+            @pydantic.field_validator("high")
+            @classmethod
+            def above(cls, high, info):
+                return max(high, info.data["low"])
+
+        ranges = self.typed(Range)
+        ranges.put("k", Range(note=Note("a"), low=1, high=2))
+        ranges.patch("k", {"note": {"text": None}, "x": 1})
+        expected = Range(note=Note(None), low=1, high=2, x=1)
+        self.assertEqual(ranges.get("k").value, expected)
+        with self.assertRaisesRegex(kvs.WrongType, "use update"):
+            ranges.patch("k", {"high": 3})
+
     def test_a_record_in_a_patch_keeps_other_members(self):
         self.plain.put("k", {"settings": {"font": "serif"}})
         self.orders.patch("k", {"settings": Settings()})

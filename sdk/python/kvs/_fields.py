@@ -31,12 +31,14 @@ class TypedField(Field):
         self._place = place
         self._is_optional = is_optional
         self._wrappers: Dict[str, Schema] = {}
-        self._config = None
+        self._config: Dict[str, Any] = {}
+        self._needs_object = False
         self.schema = self._unwrap(mapper.schema)
 
     def _unwrap(self, schema: Schema) -> Schema:
         kind = schema["type"]
         self._config = schema.get("config", self._config)
+        self._needs_object |= schema.get("serialization", {}).get("is_field_serializer", False)
         if kind == "definition-ref":
             return self._unwrap(self._mapper.definitions[schema["schema_ref"]])
         if kind == "json-or-python":
@@ -75,7 +77,7 @@ class TypedField(Field):
                 is_optional = not field.get("required", True)
                 place = f"{self._place}.{own}"
                 return alias or own, self._part(field["schema"], place, is_optional)
-        if self.schema.get("extra_behavior") == "allow" and "model" in self._wrappers:
+        if self._config.get("extra_fields_behavior") == "allow":
             return name, Field()
         names = ", ".join(fields)
         raise WrongType(f"{self._place} has no field {name!r}. Its fields: {names}")
@@ -103,7 +105,17 @@ class TypedField(Field):
         raise WrongType(f"{self._place} is required, so None cannot remove it")
 
     def value(self, value: Any) -> Any:
-        return self._mapper.write(value, self._place)
+        if self._needs_object:
+            raise WrongType(
+                f"the serializer of {self._place} needs the whole object: use update"
+            )
+        try:
+            return self._mapper.write(value, self._place)
+        except (TypeError, LookupError, AttributeError) as error:
+            raise WrongType(
+                f"a validator of {self._place} has failed without the other fields, "
+                f"with {error!r}: use update"
+            ) from error
 
     def amount(self, amount: Any) -> Any:
         """The limits of the field do not apply to what is added to it."""

@@ -14,13 +14,13 @@ import typing
 from decimal import Decimal
 from typing import Any, Callable, Dict, Iterator, Set, Tuple
 
-import pydantic
+import pydantic.dataclasses
 import typing_extensions
 from pydantic_core import core_schema
 
 Schema = Dict[str, Any]  # see pydantic_core.core_schema
 
-RECORDS = ("dataclass", "model", "typed-dict")
+_RECORDS = ("dataclass", "model", "typed-dict")
 # The members of a schema that hold further ones.
 _PARTS = ("schema", "items_schema", "values_schema", "python_schema", "steps")
 _PARTS_BY_NAME = ("fields", "choices", "definitions")
@@ -34,9 +34,9 @@ _FORMS: Dict[str, Tuple[str, Tuple[type, ...]]] = {
 
 
 def schema_of(kind: Any) -> Schema:
-    if sys.version_info < (3, 12):
-        _admit_typed_dicts(kind, set())
     try:
+        if sys.version_info < (3, 12):
+            _admit_typed_dicts(kind, set())
         adapter = pydantic.TypeAdapter(kind)
         adapter.rebuild()  # raises if the type has a name that is not defined
     except (pydantic.PydanticUserError, NameError) as error:
@@ -73,6 +73,8 @@ def _adapt(given: Schema) -> Schema:
     kind = given["type"]
     if kind == "model":
         return given
+    if kind == "dataclass" and pydantic.dataclasses.is_pydantic_dataclass(given["cls"]):
+        return given
     schema = _with_parts(given, _adapt)
     if kind == "datetime":
         schema.setdefault("tz_constraint", "aware")
@@ -98,7 +100,7 @@ def _adapt(given: Schema) -> Schema:
 
 
 def _has_records(schema: Schema) -> bool:
-    return any(n["type"] in (*RECORDS, "definition-ref") for n in nodes_of(schema))
+    return any(n["type"] in (*_RECORDS, "definition-ref") for n in nodes_of(schema))
 
 
 def _check_form(kind: str, value: Any) -> Any:
