@@ -200,7 +200,8 @@ class Puts(WithTable):
     def test_each_choice_of_a_union_keeps_its_class(self):
         for payment in Cash(5), Card(5, "0042"), None:
             self.round_trip(Order, Order(payment=payment))
-        self.round_trip(Union[datetime, str], NOON)
+        for value in NOON, "7":
+            self.round_trip(Union[datetime, str], value)
 
     def test_what_would_come_back_differently_is_refused(self):
         twin = dataclasses.make_dataclass("Twin", [("cents", int)])

@@ -38,7 +38,9 @@ class TypedField(Field):
     def _unwrap(self, schema: Schema) -> Schema:
         kind = schema["type"]
         self._config = schema.get("config", self._config)
-        self._needs_object |= schema.get("serialization", {}).get("is_field_serializer", False)
+        self._needs_object |= schema.get("serialization", {}).get(
+            "is_field_serializer", False
+        )
         if kind == "definition-ref":
             return self._unwrap(self._mapper.definitions[schema["schema_ref"]])
         if kind == "json-or-python":

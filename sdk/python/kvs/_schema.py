@@ -109,6 +109,8 @@ def _check_form(kind: str, value: Any) -> Any:
         return value
     if not isinstance(value, classes) or isinstance(value, bool) != (kind == "bool"):
         raise ValueError(f"it must be {name}")
+    if kind in ("datetime", "date") and str(value)[4:5] != "-":
+        raise ValueError("it must begin like 2027-01-05")  # "7" would be a Unix time
     if kind == "int" and isinstance(value, float) and abs(value) < 1e40:
         return Decimal(str(value))  # all digits count, as in the sum of 0.5 and 0.5
     return value
