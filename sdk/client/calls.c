@@ -224,8 +224,8 @@ static int wait_for_map(struct call *call, uint64_t now)
     return 1;
 }
 
-/* Lets follow_check abandon this attempt, if it is safe to repeat, and is a long poll or goes to one
- * partition. */
+/* Lets follow_check abandon this attempt, if it is safe to repeat, and is a long poll or goes to
+ * one partition. */
 static void watch_leader(struct call *call, uint64_t now)
 {
     struct kvs_client *c = call->client;
