@@ -5,8 +5,8 @@
 #
 #   build.sh [--link-jackson] [DIRECTORY]      default: where this file is
 #
-# The support for Jackson and JUnit needs their jars in the folder $JARS, by default where Debian has them. Without them, it is
-# left out. With --link-jackson, the jar finds Jackson by itself, through links beside it.
+# src/optional has the support for Jackson and JUnit. It needs their jars in the folder $JARS, by default where Debian has them,
+# and is left out without them. With --link-jackson, the jar finds Jackson by itself, through links beside it.
 set -euo pipefail
 shopt -s inherit_errexit
 here=$(cd "$(dirname "$0")" && pwd)

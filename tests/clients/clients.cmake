@@ -29,7 +29,7 @@ endif()
 find_program(JAVAC javac)
 find_file(JACKSON_JAR jackson-databind.jar PATHS /usr/share/java)
 if(JAVAC AND JACKSON_JAR)
-  file(GLOB java CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/java/src/kvs/client/*.java ${KVS_AREA_DIR}/*.java)
+  file(GLOB_RECURSE java CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/java/src/*.java ${KVS_AREA_DIR}/*.java)
   set(out ${CMAKE_BINARY_DIR}/java)
   add_custom_command(OUTPUT ${out}/Adapter.class DEPENDS ${java} ${CMAKE_SOURCE_DIR}/sdk/java/build.sh
     COMMAND bash ${CMAKE_SOURCE_DIR}/sdk/java/build.sh --link-jackson ${out}
