@@ -19,7 +19,9 @@ def live_streams(stack, server, table, count, window=0x3FFF0000):
         link.send(frames.frame(frames.WINDOW, 0, 0, frames.ALL))
         request = bytes([1 << 3 | 2, len(table)]) + table.encode()
         asked = range(min(PER_CONNECTION, count - at))
-        links.append((link, {link.ask(b"/kvs.v1.Documents/Live", request) for _ in asked}))
+        links.append(
+            (link, {link.ask(b"/kvs.v1.Documents/Live", request) for _ in asked})
+        )
     for link, silent in links:
         for kind, flags, stream, _ in link.frames():
             if kind in (frames.HEADERS, frames.RST) and stream in silent:

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
 import pytest
-from crowd import IS_MEASURED, MIB, peak_mib
+from crowd import IS_MEASURED, peak_mib
 from harness import WAIT_S, until
 from streams import live_streams
 

@@ -13,7 +13,9 @@ COMMIT = "/v1/transactions"
 # Both filters look at everything, and then let it pass or not.
 EVERY_LINE = "!@.lines[?@.count < 0]"
 NO_ORDER = "@.tags[?@ == 'none']"
-SCRIPT = "local n = 0 for i = 1, 300000 do n = n + i end return redis.call('INCR', KEYS[1])"
+SCRIPT = (
+    "local n = 0 for i = 1, 300000 do n = n + i end return redis.call('INCR', KEYS[1])"
+)
 
 
 def order(i):
@@ -34,7 +36,9 @@ def fill(server):
     for name in "large", "stock", "bystanders":
         create(name)
     for at in range(0, ORDER_COUNT, 5000):
-        puts = [dict(op="put", key=f"o{i}", json=order(i)) for i in range(at, at + 5000)]
+        puts = [
+            dict(op="put", key=f"o{i}", json=order(i)) for i in range(at, at + 5000)
+        ]
         server.must("POST", ORDERS + "/batch", puts)
     for i in range(DOCUMENT_COUNT):
         server.must("PUT", f"{LARGE}/items/d{i}", DOCUMENT)
@@ -144,7 +148,9 @@ KINDS = {
     "transactions.commit of a function": checkout,
     "transactions.read": one_of(
         lambda i: http(
-            "POST", COMMIT + "/read", operations("get", 1000, i, "orders", select="$.no")
+            "POST",
+            COMMIT + "/read",
+            operations("get", 1000, i, "orders", select="$.no"),
         )
     ),
     "procedures.run": one_of(lambda _: script("run", "EVAL", SCRIPT, 1, "n"), 1),

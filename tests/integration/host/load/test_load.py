@@ -107,7 +107,8 @@ def test_overload(server, kind, gives_up):
     transport = kind.split()[0] if kind.split()[0] in LINKS else "rest"
     crowd = Callers(server, transport, kinds.KINDS[kind])
     with crowd, Callers(server, "rest", kinds.bystander) as bystander:
-        rate = until("a call is served", lambda: crowd.rate(4, 0.2)) and crowd.rate(4, 1)
+        until("a call is served", lambda: crowd.rate(4, 0.2))
+        rate = crowd.rate(4, 1)
         load = Load(server, crowd, bystander, rate, gives_up)
         load.run(PAUSE_AT_S)
         with server.paused():
