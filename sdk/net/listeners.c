@@ -14,7 +14,8 @@
 #include "refusals.h"
 #include "reserve.h"
 
-#define ACCEPTS_PER_TURN 16u
+#define ACCEPTS_MIN      16u /* in one turn */
+#define DOUBLINGS_MAX    4u
 #define ACCEPTS_AT_CLOSE 1024u
 #define REST_MS          250u /* without free descriptors */
 #define DRAIN_LOOK_MS    5u
@@ -31,6 +32,7 @@ struct acceptor {
     void (*accept)(void *arg, uint32_t loop, int take_fd, const char *peer);
     void *arg;
     uint32_t loop;
+    uint32_t doubling_count; /* of ACCEPTS_MIN, for the next turn */
     int fd;
     struct kvs_watch *watch;
     struct kvs_timer *rest;
@@ -79,13 +81,20 @@ static void on_rested(void *arg)
     a->host->watch_modify(a->host->ctx, a->watch, EVENTS);
 }
 
+/* Turns grow while connections are left over. If a busy loop took only a few in each round, the
+ * kernel's queue would fill up, and all connections would come from clients that have given up. */
 static void on_ready(void *arg, uint32_t events)
 {
     struct acceptor *a = arg;
     const struct kvs_host *host = a->host;
-    int error = accept_some(a, ACCEPTS_PER_TURN);
+    int error = accept_some(a, ACCEPTS_MIN << a->doubling_count);
 
     (void)events;
+    if (error != 0) {
+        a->doubling_count = 0;
+    } else if (a->doubling_count < DOUBLINGS_MAX) {
+        a->doubling_count++;
+    }
     if (error == EMFILE || error == ENFILE || error == ENOBUFS || error == ENOMEM) {
         KVS_LOG(host, KVS_LOG_WARN, "accept_failed", "error='%s' next='retrying'", strerror(error));
         kvs_refused_by_system(&a->refusals, host, error);

@@ -185,6 +185,7 @@ static void on_status(struct kvs_call *call, int rc)
 {
     struct asked *a = (struct asked *)call;
 
+    kvs_charge(a->of->req);
     if (rc == 0 && call->status == 200) {
         a->reply = json_loadb(call->reply.ptr, call->reply.len, 0, NULL);
         rows_read(a);
