@@ -84,8 +84,10 @@ void lobby_enter(void *servers, uint32_t loop, int take_fd, const char *peer)
     struct rest *rest = s->rest;
 
     (void)peer;
-    if (atomic_load_explicit(&rest->open, memory_order_relaxed) >=
-        (uint64_t)rest->conf->connections_max) {
+    if (client_has_given_up(take_fd)) {
+        (void)close(take_fd);
+    } else if (atomic_load_explicit(&rest->open, memory_order_relaxed) >=
+               (uint64_t)rest->conf->connections_max) {
         kvs_refused_at_limit(&rest->refusals, rest->host, "rest");
         rest->host->metric_add(rest->host->ctx, rest->refused, 1);
         (void)close(take_fd);

@@ -239,6 +239,21 @@ def half_closed(server):
         check(c.ends(), "a connection stays half open")
 
 
+def given_up(server):
+    """Of the clients that a stopped server finds, it serves only those that may still be waiting."""
+    server.process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, server.process.pid, os.WSTOPPED)
+    impatient, finished = server.connect(), server.connect()
+    impatient.send(request("PUT", ITEM + "-impatient", "v"))
+    finished.send(request("PUT", ITEM + "-finished", "v"))
+    finished.half_close()
+    time.sleep(0.5)
+    impatient.close()
+    server.process.send_signal(signal.SIGCONT)
+    expect(finished.answer(), 201)
+    expect(server.ask("PUT", ITEM + "-impatient", "v"), 201)
+
+
 def vanishing(server):
     """Clients that disconnect at any time: before, during and after their request."""
     version = settled(server)
@@ -467,6 +482,7 @@ def main():
     server.stop()
     server = serve(REST + "idle_timeout=300s", REST + "request_timeout=300s")
     half_closed(server)
+    given_up(server)
     vanishing(server)
     many_waiting(server)
     server.stop()

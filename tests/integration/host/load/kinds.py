@@ -32,7 +32,8 @@ def fill(server):
 
     indexes = [{"name": "state", "path": "$.state"}]
     create("orders", indexes=indexes)
-    create("tagged", indexes=[{"name": "tags", "path": "$.tags[*]"}])
+    tags = {"path": "$.tags[*]", "type": "number"}
+    create("tagged", indexes=[tags | {"name": f"tags{i}"} for i in range(16)])
     for name in "large", "stock", "bystanders":
         create(name)
     for at in range(0, ORDER_COUNT, 5000):
@@ -109,7 +110,7 @@ def script(verb, *words):
     return http("POST", path, resp.encode(words), "application/octet-stream")
 
 
-TAGGED = json.dumps({"tags": list("abcdefgh"), "lines": [0] * 100_000}).encode()
+TAGGED = json.dumps({"lines": [0] * 10_000, "tags": list(range(64))}).encode()
 MERGE = "application/merge-patch+json"
 SUMS = "count=true&stats=$.net&group_by=$.customer"
 
