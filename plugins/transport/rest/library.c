@@ -7,7 +7,10 @@
 
 #include "rest_private.h"
 
-#define RUNS_PER_ROUND 16u /* runs of a daemon before the loop does other work */
+/* After so many runs of a daemon, or this time, the loop does other work. Otherwise a flood of new
+ * requests would leave no time for those that have begun. */
+#define RUNS_PER_ROUND 16u
+#define RUNS_NS        2000000u
 /* With TLS: number of runs without progress after which nothing more can be read. */
 #define QUIET_RUNS 3u
 /* A resumed connection needs this many runs of the daemon until the library watches it again: one
@@ -96,11 +99,16 @@ static int only_waits(const struct server *s, uint32_t quiet)
 int library_run(struct server *s)
 {
     MHD_UNSIGNED_LONG_LONG timeout = 1;
+    uint64_t began_ns = 0;
     uint32_t quiet = 0;
 
     for (uint32_t i = 0; i < RUNS_PER_ROUND; i++) {
         s->progress = 0;
         s->now_ns = kvs_mono_ns(s->rest->host);
+        began_ns = i == 0 ? s->now_ns : began_ns;
+        if (s->now_ns - began_ns > RUNS_NS && !s->stopped) {
+            break;
+        }
         refusal_worded_by(is_tested(s) ? exchange_refused : NULL);
         (void)MHD_run(s->daemon);
         refusal_worded_by(NULL);
