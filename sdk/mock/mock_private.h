@@ -69,7 +69,8 @@ struct kvs_mock {
     struct kvs_fs fs;
     uint64_t rng, now_ns, work_ns;
     int64_t wall_offset_ms, clock_zero_ms, clock_latest_ms;
-    uint64_t stalled;                        /* number of events since the clock has advanced */
+    uint64_t stalled;       /* number of events since the clock has advanced */
+    uint32_t serves_anyone; /* the handler that runs has not had its caller checked */
     uint32_t log_level, loop_count, current; /* current: the loop that runs, or KVS_LOOP_NONE */
     uint32_t depth;                          /* number of nested events that are running */
     struct task_list tasks[MOCK_LOOP_MAX], deferred[MOCK_LOOP_MAX];

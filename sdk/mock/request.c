@@ -4,6 +4,7 @@
  * answers calls of services with the functions that the test has set. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "kvs/transport.h"
 #include "mock_private.h"
@@ -209,7 +210,9 @@ const struct kvs_mock_answer *kvs_mock_request(struct kvs_mock *m, const struct 
     if (mock_request_check(req, params)) {
         m->current = 0;
         m->depth++;
+        m->serves_anyone = method->access == KVS_ACCESS_NONE;
         method->handler(service, req);
+        m->serves_anyone = 0;
         mock_returned(m);
         m->depth--;
         m->current = before;
@@ -296,6 +299,17 @@ static void call_answer(struct kvs_task *task)
     call->cb(call, 0);
 }
 
+static int names_rights(const struct kvs_call *call)
+{
+    for (uint64_t i = 0; i < call->arg_count; i++) {
+        if (strcasecmp(call->args[i].name, "Authorization") == 0 ||
+            strcasecmp(call->args[i].name, "KVS-Role") == 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 static int mock_call(void *ctx, struct kvs_call *call, struct kvs_error *err)
 {
     struct kvs_mock *m = ctx;
@@ -305,6 +319,10 @@ static int mock_call(void *ctx, struct kvs_call *call, struct kvs_error *err)
     }
     if (call->peer != NULL) {
         return kvs_call_peer(&m->host, call, err);
+    }
+    if (m->serves_anyone && strchr(call->method, ' ') != NULL && !names_rights(call)) {
+        mock_stop_test("a method that admits anyone calls like a client, but with the rights of a "
+                       "server: pass the caller's Authorization on, even if it is empty");
     }
     for (uint32_t i = 0; i < m->answer_count; i++) {
         if (strcmp(m->answers[i].method, call->method) == 0) {

@@ -165,7 +165,6 @@ void ask_init(struct ask *a, struct dashboard *d, const struct user *user)
     a->turn = __atomic_fetch_add(&d->turn, 1, __ATOMIC_RELAXED);
     if (user != NULL && is_guest(user)) {
         ask_header(a, "Authorization", kvs_slice_str(user->authorization));
-        ask_header(a, "KVS-As-Client", kvs_slice_str("1")); /* also within this process */
         if (user->token != NO_TOKEN) { /* for a server that requires no tokens */
             ask_header(a, "KVS-Role", kvs_slice_str(kvs_role_name(user->role)));
         }

@@ -26,8 +26,12 @@ struct kvs_call {
      * "grpcs://h:p". NULL: this process. */
     const char *peer;
     /* "metadata.get". To call like a client, over HTTP or within the process, use "GET
-     * /v1/nodes?a=b": the arguments are then headers, including Authorization, and the header
-     * KVS-Role can limit the rights. */
+     * /v1/nodes?a=b": the arguments are then headers.
+     *
+     * A call has the rights that it names. With the argument Authorization, it has exactly those of
+     * that token, so an unknown one gets 401. The header KVS-Role can lower them. A call within the
+     * process that has neither has all rights of a server. So to act for a caller, always pass its
+     * Authorization on, with an empty value if it has sent none. */
     const char *method;
     const struct kvs_call_arg *args; /* [arg_count] */
     uint64_t arg_count;
