@@ -3,7 +3,10 @@
  * Checks a pattern against RFC 9485, translates it, and runs it on PCRE2; see pattern.h.
  *
  * The limit that PCRE2 sets for a match begins anew at each position of the text. So it calls back
- * before each step instead, and that counts as work of the job. */
+ * before each step instead, and that counts as work of the job.
+ *
+ * Backtracking is fast, unless it tries a long stretch again at each position. Then it is given up
+ * for PCRE2's other algorithm, which reads the text once. */
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include "pattern.h"
 
@@ -15,10 +18,18 @@
 #define HEAP_KIB_MAX  4096u
 #define WORK_PER_STEP 40u
 #define WORK_PER_BYTE 8u /* of the text that a step has passed, or may have */
+/* Backtracking is given up after this work, and so much for each byte of the text. */
+#define BACKTRACK_WORK          20000u
+#define BACKTRACK_WORK_PER_BYTE 128u
+/* The other algorithm has a state for each count of a repetition, and compares all its states. */
+#define ONCE_REPEATS_MAX 32u
+#define ONCE_ROOM_COUNT  1024u
 
 struct compiled {
     struct pattern pattern; /* must be first */
     pcre2_code *code;
+    struct kvs_slice text; /* as translated */
+    uint32_t options;
     uint32_t repeats_max; /* a repetition that fails may have read so much without moving */
 };
 
@@ -163,6 +174,7 @@ struct matcher {
     pcre2_match_data *data;
     pcre2_match_context *context;
     size_t position, repeats_max;
+    uint64_t work_left; /* for this attempt */
 };
 
 static void *memory_get(PCRE2_SIZE size, void *job)
@@ -180,11 +192,14 @@ static int step_charge(pcre2_callout_block *step, void *matcher)
 {
     struct matcher *m = matcher;
     size_t moved = step->current_position > m->position ? step->current_position - m->position : 0;
+    uint64_t work = WORK_PER_STEP + WORK_PER_BYTE * (moved + m->repeats_max);
 
     m->position = step->current_position;
-    return job_work(m->job, WORK_PER_STEP + WORK_PER_BYTE * (moved + m->repeats_max))
-               ? 0
-               : PCRE2_ERROR_CALLOUT;
+    if (work > m->work_left) {
+        return PCRE2_ERROR_MATCHLIMIT;
+    }
+    m->work_left -= work;
+    return job_work(m->job, work) ? 0 : PCRE2_ERROR_CALLOUT;
 }
 
 static struct matcher *matcher_new(struct job *j)
@@ -195,14 +210,57 @@ static struct matcher *matcher_new(struct job *j)
     if (memory == NULL || m == NULL) {
         return NULL;
     }
-    *m = (struct matcher){j, pcre2_match_data_create(1, memory), pcre2_match_context_create(memory),
-                          0, 0};
+    *m = (struct matcher){
+        j, pcre2_match_data_create(1, memory), pcre2_match_context_create(memory), 0, 0, 0};
     if (m->data == NULL || m->context == NULL) {
         return NULL;
     }
     (void)pcre2_set_heap_limit(m->context, HEAP_KIB_MAX);
     (void)pcre2_set_callout(m->context, step_charge, m);
     return m;
+}
+
+static pcre2_code *code_compile(struct job *j, struct kvs_slice text, uint32_t options,
+                                int *ret_error)
+{
+    pcre2_general_context *memory = pcre2_general_context_create(memory_get, memory_keep, j);
+    pcre2_compile_context *context = memory == NULL ? NULL : pcre2_compile_context_create(memory);
+    size_t size = 0, offset;
+    pcre2_code *code;
+
+    *ret_error = 0;
+    if (context == NULL || j->has_stopped) {
+        return NULL;
+    }
+    code = pcre2_compile((PCRE2_SPTR)text.ptr, text.len, options, ret_error, &offset, context);
+    if (code == NULL) {
+        return NULL;
+    }
+    *ret_error = 0;
+    (void)pcre2_pattern_info(code, PCRE2_INFO_SIZE, &size);
+    return job_work(j, 32 * size) ? code : NULL;
+}
+
+/* Returns a code of PCRE2. A search becomes one match, which may pass over any beginning. */
+static int once_match(struct matcher *m, const struct compiled *c, struct kvs_slice text)
+{
+    int is_whole = (c->options & PCRE2_ENDANCHORED) != 0, error;
+    uint32_t options = (c->options & ~PCRE2_ENDANCHORED) | PCRE2_ANCHORED | PCRE2_NO_AUTO_POSSESS;
+    int *room = job_alloc(m->job, ONCE_ROOM_COUNT * sizeof *room);
+    struct list form = {0};
+    pcre2_code *code;
+
+    list_append(m->job, &form, kvs_slice_str(is_whole ? "(?:" : "(?s).*(?:"));
+    list_append(m->job, &form, c->text);
+    list_append(m->job, &form, kvs_slice_str(is_whole ? ")\\z" : ")"));
+    code = room == NULL ? NULL : code_compile(m->job, list_text(&form), options, &error);
+    if (code == NULL) {
+        return PCRE2_ERROR_NOMEMORY;
+    }
+    m->position = 0;
+    m->work_left = UINT64_MAX;
+    return pcre2_dfa_match(code, (PCRE2_SPTR)text.ptr, text.len, 0, PCRE2_DFA_SHORTEST, m->data,
+                           m->context, room, ONCE_ROOM_COUNT);
 }
 
 static int pattern_matches(struct job *j, const struct pattern *p, struct kvs_slice text)
@@ -217,7 +275,14 @@ static int pattern_matches(struct job *j, const struct pattern *p, struct kvs_sl
     }
     m->position = 0;
     m->repeats_max = c->repeats_max;
+    m->work_left = c->repeats_max > ONCE_REPEATS_MAX
+                       ? UINT64_MAX
+                       : BACKTRACK_WORK + BACKTRACK_WORK_PER_BYTE * (uint64_t)text.len;
     rc = pcre2_match(c->code, (PCRE2_SPTR)text.ptr, text.len, 0, 0, m->data, m->context);
+    if ((rc == PCRE2_ERROR_MATCHLIMIT || rc == PCRE2_ERROR_HEAPLIMIT) &&
+        c->repeats_max <= ONCE_REPEATS_MAX) {
+        rc = once_match(m, c, text);
+    }
     if (rc < PCRE2_ERROR_NOMATCH) {
         job_refuse(j, "LIMIT the pattern takes too long");
     }
@@ -241,30 +306,30 @@ struct pattern *pattern_parse(struct job *j, struct kvs_slice text, int is_whole
     struct translator t = {.job = j, .at = text.ptr, .end = end_of(text)};
     uint32_t options =
         PCRE2_UTF | PCRE2_AUTO_CALLOUT | (is_whole ? PCRE2_ANCHORED | PCRE2_ENDANCHORED : 0);
-    pcre2_general_context *memory = pcre2_general_context_create(memory_get, memory_keep, j);
-    pcre2_compile_context *context = memory == NULL ? NULL : pcre2_compile_context_create(memory);
     struct compiled *c = job_alloc(j, sizeof *c);
-    size_t size = 0, offset;
     int error;
 
     if (text.len >= strlen("(?i)") && memcmp(text.ptr, "(?i)", strlen("(?i)")) == 0) {
         options |= PCRE2_CASELESS;
         t.at += strlen("(?i)");
     }
+    if (!is_whole && t.end - t.at > 2 && memcmp(t.at, ".*", 2) == 0) {
+        t.at += 2; /* a search begins anywhere; a repetition of this is still refused */
+    }
     for (int may_repeat = 0; t.at < t.end && t.flaw == NULL;) {
         may_repeat = piece_translate(&t, may_repeat);
     }
     *ret_flaw = t.flaw;
-    if (t.flaw != NULL || context == NULL || c == NULL || j->has_stopped) {
+    if (t.flaw != NULL || c == NULL || j->has_stopped) {
         return NULL;
     }
-    *c = (struct compiled){.pattern.matches = pattern_matches, .repeats_max = t.repeats_max};
-    c->code = pcre2_compile((PCRE2_SPTR)list_text(&t.out).ptr, t.out.size, options, &error, &offset,
-                            context);
-    if (c->code == NULL) {
+    *c = (struct compiled){.pattern.matches = pattern_matches,
+                           .text = list_text(&t.out),
+                           .options = options,
+                           .repeats_max = t.repeats_max};
+    c->code = code_compile(j, c->text, options, &error);
+    if (error != 0) {
         *ret_flaw = error_text(j, error);
-        return NULL;
     }
-    (void)pcre2_pattern_info(c->code, PCRE2_INFO_SIZE, &size);
-    return job_work(j, 32 * size) ? &c->pattern : NULL;
+    return c->code == NULL ? NULL : &c->pattern;
 }

@@ -142,7 +142,7 @@ def test_a_small_result_gets_no_ids_of_other_items(cluster):
 
 def test_changes_that_are_too_costly_reset_a_query(cluster):
     _, orders = started(cluster, 1)
-    live = Live(orders, {"where": "search(@.s, '(a+)+[0-9]')"})
+    live = Live(orders, {"where": "search(@.s, '(a+)+[0-9]{1,40}')"})
     until("it is ready", lambda: live.poll().get("ready"))
     orders.table.served("PUT", "/items/costly", {"s": "a" * 100_000})
     orders.table.served("DELETE", "/items/costly")

@@ -221,4 +221,4 @@ def test_a_pattern_is_refused(t, pattern):
 
 def test_a_costly_pattern_is_ended(t):
     t.served("PUT", "/items/long", {"s": "a" * 100_000})
-    assert t.patch("long", {}, where="search(@.s, '(a+)+[0-9]')")[0] == 413
+    assert t.patch("long", {}, where="search(@.s, '(a+)+[0-9]{1,40}')")[0] == 413
