@@ -20,6 +20,8 @@
 #define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
 
 #define KVS_LEVEL_JOINT_RENAMES 12u /* several tables can be replaced in one step */
+#define KVS_LEVEL_EXACT_NUMBERS 12u /* the given entries of an index keep all digits */
+#define KVS_LEVEL_LATE_DROPS    12u /* an index without a path outlasts the check of a new one */
 #define KVS_LEVEL_PAUSES        12u /* a backup must pause transactions, or say that it need not */
 #define KVS_LEVEL_FINGERPRINTS  12u /* a restored table recognizes retries from before */
 #define KVS_LEVEL_POSITIONS     12u /* a consistent read can say since when nothing has changed */

@@ -10,9 +10,12 @@
  *
  *   {"from":id,"to":id,     it has added the indexes from the first id on, and below the second
  *    "settings":{..},       the former values, as in a request
- *    "indexes":[..]}        those that it has dropped; without "id" if they were unchecked */
+ *    "indexes":[..],        those that it has dropped; without "id" if they were unchecked
+ *    "drops":[id..]}        those without a path, which it drops only when it has passed. Their
+ *                           entries cannot be computed again, so every backup needs them */
 #include <stdio.h>
 
+#include "kvs/levels.h"
 #include "machine.h"
 
 /* Returns the lowest id of an index with a path that is at least `from`, or 0. */
@@ -76,6 +79,18 @@ static int change_has_added(const json_t *change, uint64_t id)
     return number_at(change, "from") <= id && id < number_at(change, "to");
 }
 
+static int change_is_open(const struct meta_index_checks *c, const struct meta_spec *spec,
+                          const json_t *change)
+{
+    for (const struct meta_index *ix = spec->indexes; ix < spec->indexes + spec->index_count;
+         ix++) {
+        if (is_unchecked(c, ix) && change_has_added(change, ix->id)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* Keeps those of the changes that have added an index of `spec` that is still unchecked. */
 static void changes_set(struct meta_index_checks *c, const struct meta_spec *spec,
                         json_t *take_changes)
@@ -85,13 +100,7 @@ static void changes_set(struct meta_index_checks *c, const struct meta_spec *spe
 
     json_array_foreach(take_changes, i, change)
     {
-        int is_open = 0;
-
-        for (const struct meta_index *ix = spec->indexes; ix < spec->indexes + spec->index_count;
-             ix++) {
-            is_open |= is_unchecked(c, ix) && change_has_added(change, ix->id);
-        }
-        if (is_open) {
+        if (change_is_open(c, spec, change)) {
             (void)json_array_append(kept, change);
         }
     }
@@ -151,7 +160,8 @@ static int change_adds_only_one(const json_t *change)
 {
     return number_at(change, "to") == number_at(change, "from") + 1 &&
            json_object_size(json_object_get(change, "settings")) == 0 &&
-           json_array_size(json_object_get(change, "indexes")) == 0;
+           json_array_size(json_object_get(change, "indexes")) == 0 &&
+           json_object_get(change, "drops") == NULL;
 }
 
 /* Returns a copy of the notes without these settings, which a later change has chosen. */
@@ -171,11 +181,95 @@ static json_t *changes_without(const json_t *changes, json_t *settings)
     return copy;
 }
 
-void index_checks_alter(struct meta_table *t, const struct meta_spec *spec, uint32_t next_id,
-                        int checks_new)
+static void index_remove(struct meta_spec *spec, uint32_t at)
+{
+    spec->index_count--;
+    memmove(&spec->indexes[at], &spec->indexes[at + 1],
+            (spec->index_count - at) * sizeof *spec->indexes);
+}
+
+static void index_insert(struct meta_spec *spec, const struct meta_index *ix)
+{
+    uint32_t at = spec->index_count++;
+
+    for (; at > 0 && spec->indexes[at - 1].id > ix->id; at--) {
+        spec->indexes[at] = spec->indexes[at - 1];
+    }
+    spec->indexes[at] = *ix;
+}
+
+static int must_stay(const struct meta_table *t, const struct meta_spec *spec,
+                     const struct meta_index *ix)
+{
+    return ix->path[0] == '\0' && index_by_id(spec, ix->id) == NULL &&
+           first_from(spec, t->next_index_id) != 0;
+}
+
+const char *index_checks_obstacle(const struct meta_table *t, const struct meta_spec *spec)
+{
+    uint32_t count = spec->index_count;
+
+    for (const struct meta_index *ix = t->spec.indexes; ix < t->spec.indexes + t->spec.index_count;
+         ix++) {
+        if (!must_stay(t, spec, ix)) {
+            continue;
+        }
+        for (uint32_t i = 0; i < spec->index_count; i++) {
+            if (strcmp(spec->indexes[i].name, ix->name) == 0) {
+                return ix->name;
+            }
+        }
+        if (++count > KVS_INDEX_COUNT_MAX) {
+            return ix->name;
+        }
+    }
+    return NULL;
+}
+
+/* Puts the dropped indexes without a path back. Returns their ids, or NULL if there are none. */
+static json_t *drops_defer(const struct meta_table *t, struct meta_spec *spec)
+{
+    json_t *ids = NULL;
+
+    if (index_checks_obstacle(t, spec) != NULL) {
+        return NULL;
+    }
+    for (const struct meta_index *ix = t->spec.indexes; ix < t->spec.indexes + t->spec.index_count;
+         ix++) {
+        if (must_stay(t, spec, ix)) {
+            index_insert(spec, ix);
+            ids = ids == NULL ? json_array() : ids;
+            (void)json_array_append_new(ids, json_integer(ix->id));
+        }
+    }
+    return ids;
+}
+
+/* Carries out the drops of the changes that have no unchecked index any more. */
+static void drops_finish(const struct meta_index_checks *c, const json_t *changes,
+                         struct meta_spec *spec)
+{
+    const json_t *change, *id;
+    size_t i, k;
+
+    json_array_foreach(changes, i, change)
+    {
+        json_array_foreach(json_object_get(change, "drops"), k, id)
+        {
+            const struct meta_index *ix = index_by_id(spec, (uint64_t)json_integer_value(id));
+
+            if (ix != NULL && !change_is_open(c, spec, change)) {
+                index_remove(spec, (uint32_t)(ix - spec->indexes));
+            }
+        }
+    }
+}
+
+void index_checks_alter(const struct meta_work *w, struct meta_table *t, struct meta_spec *spec,
+                        uint32_t next_id, int checks_new)
 {
     struct meta_index_checks *c = &t->index_checks;
-    json_t *change, *changes;
+    json_t *change, *changes, *drops;
 
     for (uint32_t i = 0; i < spec->index_count; i++) {
         if (spec->indexes[i].id >= t->next_index_id) {
@@ -185,7 +279,11 @@ void index_checks_alter(struct meta_table *t, const struct meta_spec *spec, uint
     if (c->unchecked_from == 0 && !checks_new) {
         return;
     }
+    drops = checks_new && w->level >= KVS_LEVEL_LATE_DROPS ? drops_defer(t, spec) : NULL;
     change = change_new(t, spec, next_id);
+    if (drops != NULL) {
+        (void)json_object_set_new(change, "drops", drops);
+    }
     changes = changes_without(c->changes, json_object_get(change, "settings"));
     if (checks_new && !change_adds_only_one(change)) {
         (void)json_array_append(changes, change);
@@ -193,17 +291,11 @@ void index_checks_alter(struct meta_table *t, const struct meta_spec *spec, uint
     json_decref(change);
     c->unchecked_from =
         first_from(spec, c->unchecked_from != 0 ? c->unchecked_from : t->next_index_id);
+    drops_finish(c, changes, spec);
     changes_set(c, spec, changes);
 }
 
 /* ---- undoing a change ------------------------------------------------------------------------ */
-
-static void index_remove(struct meta_spec *spec, uint32_t at)
-{
-    spec->index_count--;
-    memmove(&spec->indexes[at], &spec->indexes[at + 1],
-            (spec->index_count - at) * sizeof *spec->indexes);
-}
 
 /* Adds a dropped index again, unless later changes have left no room or name for it. With its
  * former id, it finds the entries that items have of their own, and needs no check. */
@@ -305,12 +397,22 @@ int index_pass(struct meta_work *w, const json_t *cmd)
 {
     uint64_t id;
     struct meta_table *t = table_of(w, cmd, &id);
+    uint32_t count;
+    json_t *changes;
 
     if (t == NULL) {
         return KVS_ECONFLICT;
     }
     t = state_own(w->s, t);
+    count = t->spec.index_count;
+    changes = json_incref(t->index_checks.changes);
     checks_advance(t, id + 1);
+    drops_finish(&t->index_checks, changes, &t->spec);
+    json_decref(changes);
+    if (t->spec.index_count < count) {
+        t->alter_count++;
+        t->altered_at = w->now;
+    }
     t->changed = w->s->version + 1;
     return 0;
 }

@@ -252,9 +252,10 @@ void prefixes_add(struct meta_state *s, const char *list); /* separated by comma
 int procedure_note(struct meta_work *w, const json_t *cmd);
 void procedures_save(const struct meta_state *s, json_t *root);
 int procedures_load(struct meta_state *s, const json_t *root);
-/* index_checks.c. The first is for table.alter, before the table gets `spec`. */
-void index_checks_alter(struct meta_table *t, const struct meta_spec *spec, uint32_t next_id,
-                        int checks_new);
+/* index_checks.c. The first is for table.alter, before the table gets `spec`, in which it may keep
+ * or drop indexes. */
+void index_checks_alter(const struct meta_work *w, struct meta_table *t, struct meta_spec *spec,
+                        uint32_t next_id, int checks_new);
 /* For the copy of a table that was saved during a check. Gives the indexes of `spec` their saved
  * ids, and fills in *ret, which must be empty. Returns 0 or KVS_EINVAL. */
 int index_checks_inherit(const json_t *saved, struct meta_spec *spec, uint32_t *next_id,
