@@ -106,6 +106,7 @@ static const struct sample SAMPLES[] = {
     {"storage.tokens", 200, {"after", "0"}, NULL},
     {"storage.table", 200, {"table", "t"}, NULL},
     {"storage.inquire", 200, {"transport", "resp"}, NULL},
+    {"storage.databases", 200, {"prefix", "t", "count", "2"}, NULL},
     {"storage.places", 200, {"table", "t"}, NULL},
     {"storage.sizes", 200, {NULL}, NULL},
     {"storage.status", 200, {"table", "1"}, NULL},

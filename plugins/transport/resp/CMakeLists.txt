@@ -7,7 +7,7 @@ kvs_plugin(KIND transport NAME resp
   SOURCES resp.c
     conn/conn.c conn/socket.c conn/gaps.c conn/backlog.c conn/rounds.c conn/letters.c conn/loan.c
     conn/room.c
-    storage/call.c storage/rights.c storage/holes.c storage/inherit.c storage/job.c storage/need.c storage/numbers.c storage/params.c storage/receipts.c storage/clearance.c storage/survey.c
+    storage/call.c storage/databases.c storage/rights.c storage/holes.c storage/inherit.c storage/job.c storage/need.c storage/numbers.c storage/params.c storage/receipts.c storage/clearance.c storage/survey.c
     storage/lines.c storage/members.c storage/permits.c
     waiting/blocked.c waiting/subscriber.c waiting/tracking.c
     server/about.c server/audit.c server/beliefs.c server/cluster.c server/describe.c server/monitor.c server/slowlog.c server/stats.c server/traffic.c

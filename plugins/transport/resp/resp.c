@@ -114,6 +114,8 @@ static void on_sweep(void *arg)
     conns_sweep(hub);
     backlogs_sweep(hub);
     lines_sweep(hub);
+    trackings_sweep(hub);
+    databases_sweep(hub);
 }
 
 static void start_on_loop(void *arg)
@@ -121,6 +123,7 @@ static void start_on_loop(void *arg)
     struct hub *hub = arg;
 
     hub->sweep = hub->host->timer_start(hub->host->ctx, SWEEP_MS, SWEEP_MS, on_sweep, hub);
+    databases_begin(hub);
 }
 
 static void drain_on_loop(void *arg)
@@ -139,6 +142,7 @@ static void stop_on_loop(void *arg)
 
     hub->is_stopped = 1;
     kvs_timer_end(hub->host, &hub->sweep);
+    kvs_timer_end(hub->host, &hub->first_look);
     for (struct conn *c = LIST_FIRST(&hub->conns), *next; c != NULL; c = next) {
         next = LIST_NEXT(c, others);
         conn_hold(c);

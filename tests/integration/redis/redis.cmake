@@ -6,6 +6,7 @@ if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_pytest(sessions sessions/test_sessions.py LABELS short threads)
   kvs_pytest(same_data sessions/test_same_data.py)
   kvs_pytest(inspection sessions/test_inspection.py LABELS threads)
+  kvs_pytest(one_server sessions/test_one_server.py)
   kvs_pytest(teams sessions/test_teams.py LABELS short)
   kvs_scripts(deadlines/deadlines.py slots/placement.py slots/compare_slots.py costs/pipeline_costs.py LABELS short)
   kvs_scripts(deadlines/compare_deadlines.py LABELS long) # it installs Valkey 9, which Debian does not have

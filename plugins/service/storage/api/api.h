@@ -271,12 +271,12 @@ kvs_handler_fn items_share, backup_pause, backup_begin, backup_page, backup_stop
 kvs_handler_fn partitions_log, partitions_kept;
 int changes_is_stream(const struct kvs_request *req); /* also for items_live */
 enum { INQUIRE_TRANSPORT, INQUIRE_OTHERS };
-kvs_handler_fn storage_inquire;
+kvs_handler_fn storage_inquire, storage_databases;
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_places, storage_table;
 kvs_handler_fn large_keys_layouts, large_keys_describe, large_keys_load, large_keys_check,
     large_keys_repair;
 
-#define STORAGE_METHOD_COUNT 41u
+#define STORAGE_METHOD_COUNT 42u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 

@@ -41,6 +41,28 @@ void storage_places(void *self, struct kvs_request *req)
     kvs_complete(s->host, req);
 }
 
+void storage_databases(void *self, struct kvs_request *req)
+{
+    struct storage *s = self;
+    struct kvs_slice prefix = kvs_arg(req, 0);
+    struct kvs_buf b;
+
+    if (answer_without_map(s, req)) {
+        return;
+    }
+    kvs_buf_init(&b, s->host, &storage_service);
+    for (uint32_t i = 0; i < req->args[1].u; i++) {
+        char name[KVS_TABLE_NAME_SIZE_MAX + 12];
+        const struct table *t;
+
+        (void)snprintf(name, sizeof name, "%.*s%u", (int)prefix.len, prefix.ptr, i);
+        t = map_table_by_name(map_routing(loop_here(s)), kvs_slice_str(name));
+        kvs_buf_u64(&b, t == NULL ? 0 : t->naming);
+    }
+    kvs_respond_buf(req, 200, "application/octet-stream", &b);
+    kvs_complete(s->host, req);
+}
+
 void storage_table(void *self, struct kvs_request *req)
 {
     struct storage *s = self;

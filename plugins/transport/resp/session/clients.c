@@ -10,12 +10,15 @@
  * during a search, and a first lap looks at nothing: it only lets those arrive that are on their
  * way.
  *
- * A list goes on with an inquiry to the other servers:
+ * The search goes on with an inquiry to the other servers:
  *
- *   inquiry  u8 sees_all; u8 type plus 1; the SHA-256 of the owner, who may be a token
- *   answer   the lines */
+ *   inquiry  u8 sees_all; u8 type plus 1; the SHA-256 of the owner, who may be a token. For a list
+ *            without ids, that is all, which 0.11.0 understands too. Otherwise: u8 purpose; u8
+ *            unblocks_with_error; u64 opened_ms; the sized addresses; a u64 for each id
+ *   answer   the lines; for any other purpose, a byte for each connection */
 #include <gnutls/crypto.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <sys/socket.h>
 
 #include "kvs/net.h"
@@ -23,20 +26,23 @@
 
 #define IDS_MAX     1024u
 #define DIGEST_SIZE 32u
-/* The ids of another server get a number from 1 to FOREIGN_COUNT in their high bits. So a CLIENT
- * KILL with one of them cannot hit a connection of this server. */
+#define HEAD_SIZE   (2 + DIGEST_SIZE) /* of an inquiry */
+/* The ids of another server get a number from 1 to FOREIGN_COUNT in their high bits, which stands
+ * for that server. An id without one is of the server that gets the command. */
 #define FOREIGN_SHIFT 40u
 #define FOREIGN_COUNT 8191u
 
 struct listing {
     struct kvs_task task;
-    enum { TO_LIST, TO_KILL, TO_KILL_ONE, TO_UNBLOCK, TO_REDIRECT } purpose;
+    enum purpose { TO_LIST, TO_KILL, TO_KILL_ONE, TO_UNBLOCK, TO_REDIRECT } purpose;
     struct resp *resp;
     struct conn *conn;       /* which is held; NULL if it answers an inquiry */
     struct kvs_request *req; /* of that */
     struct kvs_call call;    /* of an inquiry that it makes */
     struct kvs_call_arg args[2];
-    unsigned char inquiry[2 + DIGEST_SIZE];
+    struct kvs_buf inquiry;
+    unsigned char digest[DIGEST_SIZE];
+    char failure[120]; /* why that has failed, or "" */
     uint32_t home, loop;
     uint32_t is_looking; /* the first lap is over */
     uint32_t sees_all;
@@ -86,11 +92,15 @@ static const char *flags_text(const struct conn *c, char text[8])
     return len == 0 ? "N" : text;
 }
 
+static uint64_t foreign_id(const struct conn *c)
+{
+    return (1 + server_mark(c->hub->host->node_id) % FOREIGN_COUNT) << FOREIGN_SHIFT | c->id;
+}
+
 /* `is_foreign`: the line is for a client of another server. */
 static void line_write(const struct conn *c, int is_foreign, struct kvs_buf *b)
 {
     const char *server = c->hub->host->node_id;
-    uint64_t high = is_foreign ? 1 + server_mark(server) % FOREIGN_COUNT : 0;
     uint64_t now_ms = kvs_now_ms(c->hub->host);
     int is_queuing = c->multi->state != MULTI_NONE;
     char flags[8], local[ADDRESS_SIZE];
@@ -98,7 +108,7 @@ static void line_write(const struct conn *c, int is_foreign, struct kvs_buf *b)
     kvs_buf_printf(b,
                    "id=%" PRIu64 " addr=%s laddr=%s fd=%d name=%.*s age=%" PRIu64 " idle=%" PRIu64
                    " flags=%s db=%u sub=%u psub=%u ssub=%u multi=%" PRId64,
-                   high << FOREIGN_SHIFT | c->id, c->peer, local_address(c, local), c->fd,
+                   is_foreign ? foreign_id(c) : c->id, c->peer, local_address(c, local), c->fd,
                    (int)c->name.len, c->name.len == 0 ? "" : c->name.ptr,
                    (now_ms - c->opened_ms) / 1000, (c->hub->swept_ms - c->heard_ms) / 1000,
                    flags_text(c, flags), c->database, c->subscriptions[0], c->subscriptions[1],
@@ -156,18 +166,28 @@ static int is_of_owner(const struct listing *all, const struct conn *c)
     if (all->req == NULL) {
         return kvs_slice_eq(kvs_buf_slice(&all->owner), owner_of(c));
     }
-    return owner_digest(owner_of(c), digest) && memcmp(digest, all->inquiry + 2, DIGEST_SIZE) == 0;
+    return owner_digest(owner_of(c), digest) && memcmp(digest, all->digest, DIGEST_SIZE) == 0;
+}
+
+static int has_id(const struct listing *all, const struct conn *c)
+{
+    uint64_t foreign = all->purpose == TO_REDIRECT ? c->id : foreign_id(c);
+
+    for (uint32_t i = 0; i < all->id_count; i++) {
+        uint64_t id = (uint64_t)all->ids[i];
+
+        if (id == foreign || (id == c->id && all->req == NULL)) {
+            return 1;
+        }
+    }
+    return 0;
 }
 
 static int is_listed(const struct listing *all, const struct conn *c)
 {
     char local[ADDRESS_SIZE];
-    uint32_t i = 0;
 
-    while (i < all->id_count && (uint64_t)all->ids[i] != c->id) {
-        i++;
-    }
-    return (all->id_count == 0 || i < all->id_count) && !(all->skips_own && c == all->conn) &&
+    return (all->id_count == 0 || has_id(all, c)) && !(all->skips_own && c == all->conn) &&
            (all->type < 0 || all->type == (is_subscribed(c) ? TYPE_PUBSUB : TYPE_NORMAL)) &&
            (all->purpose != TO_UNBLOCK || c->blocked->is_on) &&
            (all->opened_ms == 0 || c->opened_ms < all->opened_ms) &&
@@ -180,7 +200,11 @@ static void listing_reply(struct listing *all)
 {
     struct conn *c = all->conn;
 
-    if (all->lines.failed || all->purpose == TO_LIST) {
+    if (all->failure[0] != '\0') {
+        reply_error(&c->out, "ERR %s, so %s", all->failure,
+                    all->purpose == TO_LIST ? "its clients cannot be listed"
+                                            : "the command may not have reached its clients");
+    } else if (all->lines.failed || all->purpose == TO_LIST) {
         reply_lines(&c->out, &all->lines);
     } else if (all->purpose == TO_KILL || all->purpose == TO_UNBLOCK) {
         reply_count(&c->out, all->count);
@@ -206,6 +230,7 @@ static void listing_free(struct listing *all)
 {
     kvs_buf_fini(&all->lines);
     kvs_buf_fini(&all->owner);
+    kvs_buf_fini(&all->inquiry);
     kvs_free(all->resp->host, &resp_memory, all, sizeof *all);
 }
 
@@ -232,32 +257,111 @@ static void listing_end(struct listing *all)
 static void on_inquired(struct kvs_call *call, int rc)
 {
     struct listing *all = KVS_CONTAINER_OF(call, struct listing, call);
+    struct kvs_problem_seen problem;
 
-    if (rc == 0 && call->status == 200) {
+    if (rc != 0) {
+        (void)snprintf(all->failure, sizeof all->failure, "another server cannot be asked");
+    } else if (call->status != 200) {
+        kvs_problem_read(call->reply, &problem);
+        (void)snprintf(all->failure, sizeof all->failure, "%.100s", problem.detail);
+    } else if (all->purpose == TO_LIST) {
         kvs_buf_append(&all->lines, call->reply.ptr, call->reply.len);
+    } else {
+        all->count += call->reply.len;
     }
     listing_end(all);
 }
 
-/* Returns whether it has asked the other servers. Ids mean something only on their own server. */
+static int concerns_others(const struct listing *all)
+{
+    int has_foreign_id = 0;
+
+    if (all->req != NULL || all->purpose == TO_REDIRECT) {
+        return 0;
+    }
+    if (all->purpose == TO_KILL_ONE && all->count > 0) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < all->id_count; i++) {
+        has_foreign_id |= (uint64_t)all->ids[i] >> FOREIGN_SHIFT != 0;
+    }
+    return all->id_count == 0 || has_foreign_id;
+}
+
+static void inquiry_write(struct listing *all)
+{
+    struct kvs_buf *b = &all->inquiry;
+
+    kvs_buf_u8(b, (uint8_t)all->sees_all);
+    kvs_buf_u8(b, (uint8_t)(all->type + 1));
+    kvs_buf_append(b, all->digest, DIGEST_SIZE);
+    if (all->purpose == TO_LIST && all->id_count == 0) {
+        return;
+    }
+    kvs_buf_u8(b, (uint8_t)all->purpose);
+    kvs_buf_u8(b, (uint8_t)all->unblocks_with_error);
+    kvs_buf_u64(b, all->opened_ms);
+    kvs_buf_sized(b, kvs_slice_str(all->peer));
+    kvs_buf_sized(b, kvs_slice_str(all->local));
+    for (uint32_t i = 0; i < all->id_count; i++) {
+        kvs_buf_u64(b, (uint64_t)all->ids[i]);
+    }
+}
+
+static void address_take(struct kvs_reader *r, char text[ADDRESS_SIZE])
+{
+    struct kvs_slice given = kvs_read_sized(r);
+
+    (void)snprintf(text, ADDRESS_SIZE, "%.*s", (int)given.len, given.len == 0 ? "" : given.ptr);
+}
+
+/* Returns whether it is valid. */
+static int inquiry_read(struct listing *all, struct kvs_slice body)
+{
+    struct kvs_reader r;
+    uint8_t purpose;
+
+    if (body.len < HEAD_SIZE) {
+        return 0;
+    }
+    all->sees_all = (uint8_t)body.ptr[0];
+    all->type = (uint8_t)body.ptr[1] - 1;
+    memcpy(all->digest, body.ptr + 2, DIGEST_SIZE);
+    if (body.len == HEAD_SIZE) {
+        return 1;
+    }
+    r = kvs_read_begin(kvs_slice(body.ptr + HEAD_SIZE, body.len - HEAD_SIZE));
+    purpose = kvs_read_u8(&r);
+    all->purpose = purpose < TO_REDIRECT ? (enum purpose)purpose : TO_LIST;
+    all->unblocks_with_error = kvs_read_u8(&r);
+    all->opened_ms = kvs_read_u64(&r);
+    address_take(&r, all->peer);
+    address_take(&r, all->local);
+    while (!r.failed && r.rest.len > 0 && all->id_count < IDS_MAX) {
+        all->ids[all->id_count++] = (int64_t)kvs_read_u64(&r);
+    }
+    return !r.failed && purpose < TO_REDIRECT;
+}
+
+/* Returns whether it has asked the other servers. */
 static int others_inquire(struct listing *all)
 {
     const struct kvs_host *host = all->resp->host;
 
-    if (all->purpose != TO_LIST || all->req != NULL || all->id_count > 0) {
+    if (!concerns_others(all) || !owner_digest(kvs_buf_slice(&all->owner), all->digest)) {
         return 0;
     }
-    if (!owner_digest(kvs_buf_slice(&all->owner), all->inquiry + 2)) {
+    inquiry_write(all);
+    if (all->inquiry.failed) {
+        all->lines.failed = 1;
         return 0;
     }
-    all->inquiry[0] = (unsigned char)all->sees_all;
-    all->inquiry[1] = (unsigned char)(all->type + 1);
     all->args[0] = (struct kvs_call_arg){"transport", kvs_slice_str("resp")};
     all->args[1] = (struct kvs_call_arg){"others", kvs_slice_str("true")};
     all->call = (struct kvs_call){.method = "storage.inquire",
                                   .args = all->args,
                                   .arg_count = KVS_ARRAY_COUNT(all->args),
-                                  .body = kvs_slice(all->inquiry, sizeof all->inquiry),
+                                  .body = kvs_buf_slice(&all->inquiry),
                                   .content_type = "application/octet-stream",
                                   .cb = on_inquired};
     return host->call(host->ctx, &all->call, NULL) == 0;
@@ -266,6 +370,9 @@ static int others_inquire(struct listing *all)
 static void visit(struct listing *all, struct conn *c)
 {
     all->count++;
+    if (all->req != NULL && all->purpose != TO_LIST) {
+        kvs_buf_u8(&all->lines, 0);
+    }
     if (all->purpose == TO_LIST) {
         line_write(c, all->req != NULL, &all->lines);
     } else if (all->purpose == TO_REDIRECT) {
@@ -316,6 +423,7 @@ static struct listing *listing_of_hub(const struct hub *hub)
     all->type = -1;
     kvs_buf_init(&all->lines, hub->host, &resp_memory);
     kvs_buf_init(&all->owner, hub->host, &resp_memory);
+    kvs_buf_init(&all->inquiry, hub->host, &resp_memory);
     return all;
 }
 
@@ -333,18 +441,17 @@ void clients_inquire(void *resp, struct kvs_request *req)
     struct resp *r = resp;
     struct listing *all;
 
-    if (req->body.len != sizeof all->inquiry || req->loop >= r->hub_count ||
-        r->hubs[req->loop]->sweep == NULL) { /* it has not started, or has stopped */
-        kvs_respond(req, 200, "application/octet-stream", kvs_slice("", 0));
-        kvs_complete(r->host, req);
-        return;
+    if (req->loop < r->hub_count && r->hubs[req->loop]->sweep != NULL) { /* it is running */
+        all = listing_of_hub(r->hubs[req->loop]);
+        all->req = req;
+        if (inquiry_read(all, req->body)) {
+            listing_post(all);
+            return;
+        }
+        listing_free(all);
     }
-    all = listing_of_hub(r->hubs[req->loop]);
-    all->req = req;
-    memcpy(all->inquiry, req->body.ptr, sizeof all->inquiry);
-    all->sees_all = all->inquiry[0];
-    all->type = all->inquiry[1] - 1;
-    listing_post(all);
+    kvs_respond(req, 200, "application/octet-stream", kvs_slice("", 0));
+    kvs_complete(r->host, req);
 }
 
 static struct listing *listing_new(struct conn *c)

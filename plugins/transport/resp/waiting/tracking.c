@@ -8,7 +8,8 @@
  *
  * If a line is lost, all keys are invalidated, and the next frame joins a new one. But with BCAST a
  * connection may only listen. It rejoins beside its job, one partition after the other, and then
- * all keys are invalidated again. If that fails, it is closed. */
+ * all keys are invalidated again. If that fails, it is closed. BCAST covers all databases that its
+ * token may read, so it joins new ones in the same way. */
 #include "waiting.h"
 
 #define PUSH_HEAD    ">2\r\n$10\r\ninvalidate\r\n"
@@ -101,7 +102,8 @@ void tracking_end(struct conn *c)
     redirect_set(t, NULL);
     kvs_buf_fini(&t->prefixes);
     kvs_buf_fini(&t->held);
-    t->options = t->is_excepted = 0;
+    t->options = t->is_excepted = t->is_joining = 0;
+    t->naming_count = 0;
 }
 
 void tracking_renew(struct conn *c)
@@ -109,6 +111,7 @@ void tracking_renew(struct conn *c)
     for (struct tracker *t = c->tracking->trackers; t != NULL; t = t->next) {
         member_renew(&t->member);
     }
+    c->tracking->naming_count = 0; /* the token may cover further databases */
 }
 
 void tracking_abort(struct conn *c)
@@ -213,6 +216,26 @@ static void rejoin_all(struct conn *c, const struct call *call)
     }
 }
 
+int tracking_passes_over(struct conn *c, const struct call *call)
+{
+    if (call->status != 404 && !(call->status == 400 && call->is_foreign)) {
+        return 0;
+    }
+    for (struct tracker **link = &c->tracking->trackers, *t; (t = *link) != NULL;) {
+        if (t->member.database != call->database) {
+            link = &t->next;
+            continue;
+        }
+        *link = t->next;
+        member_leave(&t->member, 0);
+        kvs_free(c->hub->host, &resp_memory, t, sizeof *t);
+    }
+    if (call->status == 404) {
+        c->tracking->naming_count = 0; /* a sweep may have seen its next table meanwhile */
+    }
+    return 1;
+}
+
 static void on_rejoined(struct call *call, struct kvs_slice bytes, const char *error)
 {
     struct conn *c = call->conn;
@@ -223,7 +246,7 @@ static void on_rejoined(struct call *call, struct kvs_slice bytes, const char *e
     c->tracking->rejoining = NULL;
     if (call->is_outdated) {
         rejoin_all(c, call);
-    } else if (error != NULL || !output_read(bytes, &o)) {
+    } else if (error != NULL ? !tracking_passes_over(c, call) : !output_read(bytes, &o)) {
         tracking_fail(c);
     }
     while (note_next(&o.notes, &kind, &body)) {
@@ -251,14 +274,57 @@ static void rejoin_next(struct conn *c)
     }
     t->must_rejoin = 0;
     call = c->tracking->rejoining = call_new(c);
-    frame_begin(call, FRAME_PIPELINE, kvs_slice(NULL, 0));
-    call->database = t->member.database;
-    call->place = t->member.place;
-    call->may_create = 0;
+    tracking_join(c, call, t->member.database, t->member.place);
     call->wait_ms = POLL_MS; /* so it fails at once on a server that is cut off */
     call->done = on_rejoined;
-    tracking_add(c, call, 0);
     call_send(call);
+}
+
+void tracking_join(struct conn *c, struct call *call, uint32_t database, struct place place)
+{
+    frame_begin(call, FRAME_PIPELINE, kvs_slice(NULL, 0));
+    call->database = database;
+    call->place = place;
+    call->may_create = 0;
+    tracking_add(c, call, 0);
+}
+
+static int tracks_database(const struct conn *c, uint32_t database)
+{
+    const struct tracker *t = c->tracking->trackers;
+
+    while (t != NULL && t->member.database != database) {
+        t = t->next;
+    }
+    return t != NULL;
+}
+
+static void databases_join(struct conn *c)
+{
+    for (uint32_t database = 0; database < c->hub->resp->conf->database_count; database++) {
+        const struct layout *l = layout_of(c->hub, database);
+
+        if (l->naming == 0 || tracks_database(c, database) || !token_may_read(c, database)) {
+            continue;
+        }
+        for (struct place place = {0, l->count}; place.partition < place.count; place.partition++) {
+            tracker_of(c, database, place)->must_rejoin = 1;
+        }
+    }
+    rejoin_next(c);
+}
+
+void trackings_sweep(struct hub *hub)
+{
+    for (struct conn *c = LIST_FIRST(&hub->conns); c != NULL; c = LIST_NEXT(c, others)) {
+        struct tracking *t = c->tracking;
+
+        if ((t->options & TRACKING_BCAST) != 0 && !t->is_joining &&
+            t->naming_count != hub->naming_count) {
+            t->naming_count = hub->naming_count;
+            databases_join(c);
+        }
+    }
 }
 
 void tracking_add(struct conn *c, struct call *call, int may_opt_in)
