@@ -7,6 +7,7 @@
 #include "index_paths.h"
 #include "items/items.h"
 #include "pointer.h"
+#include "redis_items.h"
 
 uint64_t left_out_count(const json_t *partitions, const char *index)
 {
@@ -32,6 +33,31 @@ struct judge {
     const char *reason;
 };
 
+static const char *number_misfit(struct kvs_slice text)
+{
+    const double d = strtod(text.ptr, NULL);
+    size_t first = 0, last = 0, count = 0; /* the places of its significant digits, from 1 */
+    uint64_t whole_count = 16;             /* of the digits before the point, for the range below */
+
+    for (size_t i = 0; i < text.len && (text.ptr[i] | ' ') != 'e'; i++) {
+        count += text.ptr[i] >= '0';
+        last = text.ptr[i] > '0' ? count : last;
+        first = first == 0 ? last : first;
+    }
+    if (!isfinite(d)) {
+        return "a number that is too large";
+    }
+    if (last - first >= 100) {
+        return "a number of more than 100 digits";
+    }
+    whole_count +=
+        (uint64_t)(fabs(d) >= 1e16) + (fabs(d) >= 1e17) + (fabs(d) >= 1e18) + (fabs(d) >= 1e19);
+    if (fabs(d) >= 0x1p53 && d >= -0x1p63 && d <= 0x1p64 && last - first >= whole_count) {
+        return "a number with a fraction, between 2^53 and 2^64";
+    }
+    return NULL;
+}
+
 /* Why the index cannot hold a value, or NULL. These are the rules of the storage service. */
 static const char *misfit(struct judge *j, const struct kvs_json_value *v)
 {
@@ -49,9 +75,7 @@ static const char *misfit(struct judge *j, const struct kvs_json_value *v)
         j->longest = len > j->longest ? len : j->longest;
         return NULL;
     case KVS_JSON_NUMBER: /* the rest of the document ends it */
-        return !j->wants_number                       ? "a number, in an index of strings"
-               : !isfinite(strtod(v->text.ptr, NULL)) ? "a number that is too large"
-                                                      : NULL;
+        return j->wants_number ? number_misfit(v->text) : "a number, in an index of strings";
     case KVS_JSON_TRUE:
     case KVS_JSON_FALSE:
         return j->wants_number ? "a boolean, in an index of numbers" : NULL;
@@ -147,7 +171,7 @@ const char *left_out_reason(const json_t *index, const struct kvs_item *item)
     struct pointer_document d;
     struct index_paths paths;
 
-    if (*path == '\0' || !pointer_open(item->value, &d)) {
+    if (*path == '\0' || !pointer_open(redis_value_of(item->key, item->value), &d)) {
         return NULL;
     }
     if (!index_path_has_members(path)) {

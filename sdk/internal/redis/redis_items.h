@@ -88,6 +88,18 @@ static inline int is_digest(struct kvs_slice key)
     return key.len == LONG_KEY_SIZE && memcmp(key.ptr, LONG_PREFIX, strlen(LONG_PREFIX)) == 0;
 }
 
+/* The value of an item, without such a key. */
+static inline struct kvs_slice redis_value_of(struct kvs_slice key, struct kvs_slice value)
+{
+    struct kvs_reader r = kvs_read_begin(value);
+
+    if (!is_digest(key)) {
+        return value;
+    }
+    (void)kvs_read_sized(&r);
+    return r.failed ? value : r.rest;
+}
+
 /* Whether this item is the head of a collection that has a marker and entries. */
 static inline int head_has_parts(struct kvs_slice key, struct kvs_slice content_type,
                                  struct kvs_slice value)

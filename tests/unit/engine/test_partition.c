@@ -310,6 +310,32 @@ static void test_write__over_memory__puts_are_refused_and_deletes_pass(void **st
     world_close(&w);
 }
 
+static void test_write__retry_after_retryable_results__executes_only_those(void **state)
+{
+    /* J17. The first put is overtaken by the delete, so it must not come back. */
+    struct world w;
+
+    (void)state;
+    world_open(&w, 1, 0, 0);
+    (void)world_do(&w, op_put("gone", "1"));
+    for (uint32_t attempt = 0; attempt < 3; attempt++) {
+        struct write_op ops[3] = {op_put("gone", "2"), op_of(WRITE_DELETE, "gone"),
+                                  op_of(WRITE_ADD, "sum")};
+        struct request r = {.wb = {.verdict = attempt == 0 ? REFUSED : GRANTED,
+                                   .idempotency_key = kvs_slice_str("once")}};
+
+        ops[2].number = 5;
+        assert_int_equal(world_submit(&w, &r, ops, 3, 0, 2), 0);
+        world_settle(&w);
+        assert_true(ops[0].result == WRITE_OVER_MEMORY && ops[1].result == WRITE_DELETED);
+        assert_int_equal(ops[2].result, attempt == 0 ? WRITE_OVER_MEMORY : WRITE_CREATED);
+        assert_true(world_has(&w, "sum", READ_COMMITTED, attempt == 0 ? NULL : "5"));
+        request_fini(&r);
+    }
+    assert_true(world_has(&w, "gone", READ_COMMITTED, NULL) && world_recovers(&w));
+    world_close(&w);
+}
+
 /* ---- expiry ---------------------------------------------------------------------------------- */
 
 static void test_expiry__deadline_passes__invisible_at_once_and_removed_by_records(void **state)
@@ -468,6 +494,7 @@ int main(void)
         cmocka_unit_test(test_digest__in_slices__equals_the_whole_unless_more_is_committed),
         cmocka_unit_test(test_write__get_inside_a_batch__is_a_copy_of_the_uncommitted_item),
         cmocka_unit_test(test_write__over_memory__puts_are_refused_and_deletes_pass),
+        cmocka_unit_test(test_write__retry_after_retryable_results__executes_only_those),
         cmocka_unit_test(test_write__limits__are_kept),
         cmocka_unit_test(test_expiry__deadline_passes__invisible_at_once_and_removed_by_records),
         cmocka_unit_test(test_expiry__while_a_newer_version_waits__nothing_is_decided),

@@ -18,7 +18,7 @@ enum { TAG = 1, SIZE = 2, COLOR = 3, N = 4 };
 
 static void put_key(void *arg, const struct item_index *key)
 {
-    char *text = arg, number[64];
+    char *text = arg, number[NUMBER_TEXT_SIZE];
     struct kvs_slice s = secondary_decode(key->type, key->encoded, number);
     size_t n = strlen(text);
 

@@ -66,6 +66,19 @@ static int parts_flush(struct call *c, const char *prefix, uint32_t *count)
     return 1;
 }
 
+/* Earlier releases let HTTP write items with a partition key. Returns 0 if there are more. */
+static int hidden_flush(struct call *c)
+{
+    uint32_t max = c->place == CALL_ALONE ? FLUSH_COUNT : INT32_MAX;
+    int count;
+
+    if (c->txn->del_hidden == NULL || call_has_failed(c)) {
+        return 1;
+    }
+    count = c->txn->del_hidden(c->txn, kvs_slice_str(KEYS_END), max);
+    return !call_wrote(c, count < 0 ? count : 0) || (uint32_t)count < max;
+}
+
 void cmd_flushdb(struct call *c)
 {
     struct kvs_txn_cursor at;
@@ -85,8 +98,8 @@ void cmd_flushdb(struct call *c)
         }
         value_delete(c, at.item.key);
     }
-    if (!parts_flush(c, KVS_LEASE_PREFIX, &count) || !parts_flush(c, KVS_WAITING_PREFIX, &count) ||
-        !parts_flush(c, DEFINITION_PREFIX, &count)) {
+    if (!hidden_flush(c) || !parts_flush(c, KVS_LEASE_PREFIX, &count) ||
+        !parts_flush(c, KVS_WAITING_PREFIX, &count) || !parts_flush(c, DEFINITION_PREFIX, &count)) {
         c->request->unit.outcome = UNIT_UNFINISHED;
         return;
     }

@@ -134,7 +134,7 @@ struct indexes {
 static void put_index(void *arg, const struct item_index *key)
 {
     struct indexes *x = arg;
-    char text[64];
+    char text[NUMBER_TEXT_SIZE];
     struct kvs_slice value = secondary_decode(key->type, key->encoded, text);
 
     if (key->name != x->last) {

@@ -106,7 +106,7 @@ static size_t value_take(const struct reading *a, struct bounds *b, struct kvs_s
     if (member_type(b) == SECONDARY_STRING) {
         malformed(a, "eq, in, from and to must be at most 512 bytes long");
     } else if (b->def->type == SECONDARY_NUMBER) {
-        malformed(a, "eq, in, from and to must be numbers for a number index");
+        malformed(a, "eq, in, from and to must be numbers for a number index, within its limits");
     } else {
         malformed(a, kvs_arena_xprintf(&a->req->arena,
                                        "member %u of the index is a number, so its eq, from or to "

@@ -276,7 +276,7 @@ void partition_change_positions(struct partition *p, const struct log_change *c,
     if (secondary_id == 0) {
         fn(arg, v.name);
     } else {
-        (void)secondary_keys_of(c->indexes, c->value,
+        (void)secondary_keys_of(c->key, c->indexes, c->value,
                                 &(struct key_visit){p, position_visit, &v, .only = v.index});
     }
 }
@@ -304,7 +304,7 @@ const struct item_index *partition_change_keys(struct partition *p, const struct
     const struct item_index *first = NULL;
     struct keys_visit v = {arena, &first};
 
-    (void)secondary_keys_of(c->indexes, c->value,
+    (void)secondary_keys_of(c->key, c->indexes, c->value,
                             &(struct key_visit){p, key_keep, &v, .skips_compound = 1});
     return first;
 }

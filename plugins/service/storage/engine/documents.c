@@ -13,17 +13,6 @@ int item_is_in_pieces(const struct item_view *item)
     return kvs_slice_eq_str(item->content_type, HEAD_PREFIX "pieces");
 }
 
-/* The value of an item for a long key of Redis begins with that key. */
-static struct kvs_slice value_behind_key(const struct item_view *item)
-{
-    struct kvs_reader r = kvs_read_begin(item->value);
-
-    if (is_digest(item->key)) {
-        (void)kvs_read_sized(&r);
-    }
-    return r.failed ? item->value : r.rest;
-}
-
 /* Fills in the string. Returns 0 if a piece is not here. */
 static int pieces_read(struct partition *p, uint32_t read, struct redis_pieces *pieces,
                        char *string)
@@ -46,7 +35,7 @@ static int pieces_read(struct partition *p, uint32_t read, struct redis_pieces *
 static int pieces_join(struct partition *p, uint32_t read, struct kvs_arena *arena,
                        struct item_view *item)
 {
-    struct kvs_slice head = value_behind_key(item);
+    struct kvs_slice head = redis_value_of(item->key, item->value);
     size_t key_size = item->value.len - head.len;
     struct redis_pieces pieces;
     char *value;
@@ -77,7 +66,7 @@ static int may_be_json(struct partition *p, uint32_t read, const struct item_vie
     struct redis_pieces pieces;
     char first[PIECE_SIZE];
 
-    if (!redis_pieces_open(item->content_type, value_behind_key(item), &pieces)) {
+    if (!redis_pieces_open(item->content_type, redis_value_of(item->key, item->value), &pieces)) {
         return 1;
     }
     pieces.len = pieces.len < sizeof first ? pieces.len : sizeof first;
@@ -102,7 +91,7 @@ static enum forms_outcome pieces_apply(struct partition *p, uint32_t read, struc
     if (item_is_in_pieces(item)) {
         return FORMS_TOO_COSTLY;
     }
-    return forms_apply(arena, parsed, value_behind_key(item), TEXT_UNKNOWN, 0, ret);
+    return forms_apply(arena, parsed, redis_value_of(item->key, item->value), TEXT_UNKNOWN, 0, ret);
 }
 
 enum forms_outcome item_apply(struct partition *p, uint32_t read, struct kvs_arena *arena,
@@ -118,7 +107,8 @@ enum forms_outcome item_apply(struct partition *p, uint32_t read, struct kvs_are
         return pieces_apply(p, read, arena, parsed, item, ret);
     }
     if (KVS_UNLIKELY(is_digest(item->key)) && !is_part) { /* `text_state` is of the whole value */
-        return forms_apply(arena, parsed, value_behind_key(item), TEXT_UNKNOWN, 0, ret);
+        return forms_apply(arena, parsed, redis_value_of(item->key, item->value), TEXT_UNKNOWN, 0,
+                           ret);
     }
     outcome = forms_apply(arena, parsed, is_part ? kvs_slice(NULL, 0) : item->value, state,
                           p->conf.limits.max_value_bytes, ret);

@@ -216,6 +216,7 @@ static uint32_t op_add(struct partition *p, struct batch *b, struct write_op *op
         .parts = {.content_type = kvs_slice_str("text/plain"), .expires_at_ms = op->expires_at_ms}};
     char room[KVS_KEY_SIZE_MAX];
     int64_t sum = 0;
+    uint32_t result;
 
     if (it != NULL) {
         version_parts(p, it, &v.parts, room);
@@ -232,9 +233,12 @@ static uint32_t op_add(struct partition *p, struct batch *b, struct write_op *op
     if (op->value.ptr == NULL || size_with(b, &v.record) > KVS_BATCH_SIZE_MAX) {
         return WRITE_NO_MEMORY;
     }
-    op->number = sum;
     op->expires_at_ms = v.parts.expires_at_ms;
-    return commit_version(p, b, op, &v, arena);
+    result = commit_version(p, b, op, &v, arena);
+    if (op_changed(result)) { /* J17: otherwise a retry needs the amount */
+        op->number = sum;
+    }
+    return result;
 }
 
 static uint32_t op_delete(struct partition *p, struct batch *b, struct write_op *op)

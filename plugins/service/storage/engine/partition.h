@@ -284,7 +284,8 @@ struct write_op {
     uint32_t place;             /* see write_batch.root */
     enum text_state text_state; /* of the value of a put */
     uint32_t sets_expiry;
-    uint32_t upserts; /* D1: for `forms`, a missing item counts as {} */
+    uint32_t is_settled; /* J17: an earlier attempt has its final result */
+    uint32_t upserts;    /* D1: for `forms`, a missing item counts as {} */
     /* J16: if a request gets an item and then changes it, those operations share this place, which
      * has the reason why the get lacks its value, or WRITE_NONE. Otherwise it is NULL. */
     uint32_t *unread;

@@ -8,6 +8,7 @@
  *
  * A put or a patch is refused if an index cannot hold its value (too long, too many, wrong type).
  * Such values of Redis commands, and of items that are stored already, are left out and counted. */
+#include "kvs/levels.h"
 #include "kvs/method.h"
 #include "partition_private.h"
 
@@ -357,6 +358,10 @@ int explicit_encode(struct partition *p, const struct index_value *values, uint3
                 return explicit_refuse(
                     def, def->type == SECONDARY_NUMBER ? MISFIT_NO_NUMBER : MISFIT_LONG, arena,
                     ret_detail);
+            }
+            if (def->type == SECONDARY_NUMBER &&
+                p->conf.limits.feature_level < KVS_LEVEL_EXACT_NUMBERS) {
+                len = secondary_number_round(encoded, len);
             }
             taken++;
             explicit_put(b, def->id, kvs_slice(encoded, len));

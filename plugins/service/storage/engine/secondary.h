@@ -50,8 +50,9 @@ struct key_visit {
 
 /* Visits every key of a version, always in the same order. */
 int secondary_keys_visit(const struct item *it, struct key_visit *v);
-/* The same for a value and the keys that were given with it. */
-int secondary_keys_of(struct kvs_slice given, struct kvs_slice value, struct key_visit *v);
+/* The same for the key and value of an item, and the keys that were given with it. */
+int secondary_keys_of(struct kvs_slice key, struct kvs_slice given, struct kvs_slice value,
+                      struct key_visit *v);
 int secondaries_each(struct partition *p, const struct item *it, secondary_key_fn *fn, void *arg);
 
 /* ---- secondary.c ----------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
 #include "kvs/hashing.h"
 #include "partition_private.h"
 #include "pointer.h"
+#include "redis_items.h"
 
 #define ENOUGH 1 /* ends the search in a document; errors are negative */
 
@@ -32,12 +33,12 @@ static enum fit key_make(uint32_t type, const struct kvs_json_value *value, stru
         return IS_NULL;
     }
     if (type == SECONDARY_NUMBER) {
-        ret->len = INDEX_NUMBER_SIZE;
+        if (value->type != KVS_JSON_NUMBER) {
+            return HAS_WRONG_TYPE;
+        }
         /* It reads only the number; the rest of the document follows that. */
-        return value->type == KVS_JSON_NUMBER &&
-                       secondary_encode_number(value->text.ptr, ret->bytes) == 0
-                   ? FITS
-                   : HAS_WRONG_TYPE;
+        ret->len = secondary_encode_number(value->text.ptr, ret->bytes);
+        return ret->len > 0 ? FITS : HAS_WRONG_TYPE;
     }
     if (is_boolean) {
         (void)secondary_encode(type, kvs_slice_str(value->type == KVS_JSON_TRUE ? "true" : "false"),
@@ -71,8 +72,8 @@ const char *misfit_advice(enum misfit_cause cause)
     static const char *const CAUSES[] = {
         [MISFIT_NO_STRING] =
             "it needs a string there. Store a string, or use an index of the type number",
-        [MISFIT_NO_NUMBER] =
-            "it needs a number there. Store a number, or use an index of the type string",
+        [MISFIT_NO_NUMBER] = ("it needs a number there. Store a number within the limits of "
+                              "indexes, or use an index of the type string"),
         [MISFIT_ARRAY] = ("it does not expect an array there. To index the elements, use a path "
                           "such as $.tags[*] or $.lines[*].sku"),
         [MISFIT_NO_ARRAY] = "it needs an array before the [*]",
@@ -271,17 +272,9 @@ static void members_search(struct search *s, const struct pointer_document *d)
 
 /* ---- all keys -------------------------------------------------------------------------------- */
 
-/* Converts a number from journal format 1, which had only the double: adds a difference of 0. */
-static struct kvs_slice with_rest(struct kvs_slice encoded, char number[INDEX_NUMBER_SIZE])
-{
-    memset(number, 0, INDEX_NUMBER_SIZE);
-    memcpy(number, encoded.ptr, encoded.len);
-    return kvs_slice(number, INDEX_NUMBER_SIZE);
-}
-
 static int given_visit(struct kvs_slice given, struct key_visit *v)
 {
-    char number[INDEX_NUMBER_SIZE];
+    char number[INDEX_NUMBER_SIZE_MAX];
     struct kvs_slice encoded;
     uint32_t id;
     int rc = 0;
@@ -290,8 +283,8 @@ static int given_visit(struct kvs_slice given, struct key_visit *v)
         struct secondary *s = secondary_find(v->p, id);
 
         v->p->work++;
-        if (s != NULL && s->def.type == SECONDARY_NUMBER && encoded.len == sizeof(double)) {
-            encoded = with_rest(encoded, number);
+        if (s != NULL && s->def.type == SECONDARY_NUMBER) {
+            encoded = secondary_number_renew(encoded, number);
         }
         rc = s == NULL ? 0 : v->fn(v->arg, s, encoded); /* s is NULL if the index was dropped */
     }
@@ -346,11 +339,12 @@ static int found_visit(struct kvs_slice value, struct key_visit *v)
     return 0;
 }
 
-int secondary_keys_of(struct kvs_slice given, struct kvs_slice value, struct key_visit *v)
+int secondary_keys_of(struct kvs_slice key, struct kvs_slice given, struct kvs_slice value,
+                      struct key_visit *v)
 {
     int rc = given_visit(given, v);
 
-    return rc != 0 ? rc : found_visit(value, v);
+    return rc != 0 ? rc : found_visit(redis_value_of(key, value), v);
 }
 
 int secondary_keys_visit(const struct item *it, struct key_visit *v)
@@ -362,7 +356,7 @@ int secondary_keys_visit(const struct item *it, struct key_visit *v)
         return 0;
     }
     item_parts(it, &parts, room);
-    return secondary_keys_of(parts.indexes, parts.value, v);
+    return secondary_keys_of(parts.key, parts.indexes, parts.value, v);
 }
 
 int secondaries_each(struct partition *p, const struct item *it, secondary_key_fn *fn, void *arg)

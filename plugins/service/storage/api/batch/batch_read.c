@@ -603,6 +603,9 @@ static void complete(struct reading *rd)
         check_json(rd);
     }
     take_forms(rd);
+    if (!rd->b->names_tables && rd->op->wrong == NULL) {
+        rd->op->wrong = hiding_flaw(t, w);
+    }
     rd->op->partition = rd->b->names_tables ? 0 : table_partition(t, placing_key(w));
 }
 

@@ -310,7 +310,7 @@ static void give_piece(struct feed *f)
         req->response.body_free = piece_free;
         req->response.body_arg = f;
         kvs_response_header(req, "KVS-Served-By", s->host->node_id);
-        kvs_response_header(req, "Cache-Control", "no-store");
+        kvs_response_header(req, "Cache-Control", "no-store, no-transform");
         /* Without this header, nginx buffers the response. */
         kvs_response_header(req, "X-Accel-Buffering", "no");
     }

@@ -114,7 +114,7 @@ static int take_after(struct feed *f, const struct table *t)
     /* When a browser reconnects, it repeats the URL, including its old `after`, and sends the last
      * position it has received as Last-Event-ID. */
     struct kvs_slice after = kvs_arg(
-        req, kvs_arg_given(req, CHANGES_LAST_EVENT_ID) ? CHANGES_LAST_EVENT_ID : CHANGES_AFTER);
+        req, kvs_arg(req, CHANGES_LAST_EVENT_ID).len > 0 ? CHANGES_LAST_EVENT_ID : CHANGES_AFTER);
     const char *why = "";
     int rc;
 

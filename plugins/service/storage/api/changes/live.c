@@ -5,7 +5,8 @@
  * D12: the server remembers no result, and the log has no old values. So each change that may
  * concern the query becomes one of these lines, and the client ignores an id that it does not hold:
  *
- *   {"id":ID,"sort":HEX,"item":{..}}    the item is in the result now
+ *   {"id":ID,"sort":HEX,"item":{..}}    the item is in the result now. With several entries in
+ *                                       the scope, "sort_desc" has the place of the last one
  *   {"id":ID}                           it is not
  *
  * In a busy table, those of the second kind would end every wait at once. So the cursor of a small
@@ -17,12 +18,28 @@
 /* A batch is judged at once, so this bounds the time for which a filter can hold up the loop. */
 #define COST_MAX (64u << 20)
 
-/* The place of an item in the order of the query: the first of its positions in the scope. */
-struct place {
-    const struct scope *scope;
-    size_t len; /* 0: it has none */
+struct position {
+    size_t len; /* 0: there is none */
     char bytes[KVS_INDEX_MAP_KEY_MAX];
 };
+
+/* The place of an item in the order of the query: the first of its positions in the scope, or in
+ * descending order the last. `last` is empty if it has only one. */
+struct place {
+    const struct scope *scope;
+    struct position first, last;
+};
+
+static struct kvs_slice position_slice(const struct position *p)
+{
+    return kvs_slice(p->bytes, p->len);
+}
+
+static void position_set(struct position *p, struct kvs_slice bytes)
+{
+    memcpy(p->bytes, bytes.ptr, bytes.len);
+    p->len = bytes.len;
+}
 
 static void place_offer(void *place, struct kvs_slice position)
 {
@@ -33,9 +50,28 @@ static void place_offer(void *place, struct kvs_slice position)
         return;
     }
     position = kvs_slice(position.ptr + span->head_size, position.len - span->head_size);
-    if (at->len == 0 || kvs_slice_cmp(position, kvs_slice(at->bytes, at->len)) < 0) {
-        memcpy(at->bytes, position.ptr, position.len);
-        at->len = position.len;
+    if (at->first.len == 0) {
+        position_set(&at->first, position);
+        return;
+    }
+    if (at->last.len == 0) {
+        position_set(&at->last, position_slice(&at->first));
+    }
+    if (kvs_slice_cmp(position, position_slice(&at->first)) < 0) {
+        position_set(&at->first, position);
+    } else if (kvs_slice_cmp(position, position_slice(&at->last)) > 0) {
+        position_set(&at->last, position);
+    }
+}
+
+static void put_position(struct kvs_buf *out, const char *name, const struct position *p)
+{
+    char *hex;
+
+    kvs_buf_append_str(out, name);
+    hex = kvs_buf_reserve(out, 2 * p->len + 1);
+    if (hex != NULL) {
+        out->len += strlen(sodium_bin2hex(hex, 2 * p->len + 1, (const uint8_t *)p->bytes, p->len));
     }
 }
 
@@ -52,13 +88,10 @@ static void put_item(struct live_judge *j, const struct item_view *item, const s
                      struct kvs_slice selected)
 {
     struct kvs_buf *out = &j->share->out;
-    char *hex;
 
-    kvs_buf_append_str(out, "\",\"sort\":\"");
-    hex = kvs_buf_reserve(out, 2 * at->len + 1);
-    if (hex != NULL) {
-        out->len +=
-            strlen(sodium_bin2hex(hex, 2 * at->len + 1, (const uint8_t *)at->bytes, at->len));
+    put_position(out, "\",\"sort\":\"", &at->first);
+    if (at->last.len > 0) {
+        put_position(out, "\",\"sort_desc\":\"", &at->last);
     }
     kvs_buf_append_str(out, "\",\"item\":");
     if (selected.ptr != NULL) {
@@ -105,9 +138,9 @@ static enum forms_outcome value_judge(struct live_judge *j, const struct log_cha
     struct place at; /* too large to be zeroed for each item */
 
     at.scope = &f->scope;
-    at.len = 0;
+    at.first.len = at.last.len = 0;
     partition_change_positions(j->p, c, f->scope.secondary_id, place_offer, &at);
-    if (at.len == 0) {
+    if (at.first.len == 0) {
         return FORMS_UNMATCHED;
     }
     kvs_arena_init(&arena, f->svc->host, room, sizeof room);

@@ -152,6 +152,10 @@ static int answer_unfit(struct batch_request *b, int is_dated)
 
     for (struct operation *o = b->ops; o < b->ops + b->count; o++) {
         t = o > b->ops && o->table == o[-1].table ? t : table_of(b, o);
+        if (hiding_flaw(t, &o->op) != NULL) {
+            answer_malformed(b->svc, b->req, hiding_flaw(t, &o->op));
+            return 1;
+        }
         if (answer_misplaced(b->svc, b->req, t, &o->op) ||
             answer_not_shared(b->svc, b->req, t, &o->op)) {
             return 1;

@@ -3,13 +3,18 @@
  * The values of secondary indexes as bytes; see position.h. */
 #include "position.h"
 
+#include <float.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SCALE_MAX    10000u
-#define DIGITS_EXACT UINT64_C(1000000000000000) /* a double keeps any digits below this */
+#define SCALE_MAX          10000u
+#define DIGITS_EXACT       UINT64_C(1000000000000000) /* a double keeps any digits below this */
+#define PLAIN_DIGITS       15u
+#define PLAIN_EXPONENT_MIN (-306) /* lower doubles keep fewer digits */
+#define EXPONENT_MAX       9999
+#define HAS_TAIL           0xffffu /* in place of the difference */
 
 /* Writes a double in a form that memcmp orders, then `rest`: by how much an encoded integer exceeds
  * that double. */
@@ -90,8 +95,132 @@ static int decimals_read(const char *at, uint64_t digits, double *ret)
     return digits < DIGITS_EXACT && !is_digit(*at) && *at != 'e' && *at != 'E';
 }
 
-int secondary_encode_number(const char *text, char out[INDEX_NUMBER_SIZE])
+/* The number 0.DIGITS times 10 to the exponent. Neither end of its digits is 0. */
+struct decimal {
+    int is_negative, exponent;
+    size_t count;
+    char digits[NUMBER_DIGITS_MAX];
+};
+
+/* Returns 0 if it has too many digits, or an exponent that is too large. */
+static int decimal_read(const char *at, struct decimal *ret)
 {
+    int is_fraction = 0;
+    int64_t exponent = 0;
+    size_t zeros = 0;
+
+    ret->is_negative = *at == '-';
+    ret->count = 0;
+    for (at += ret->is_negative; is_digit(*at) || (*at == '.' && !is_fraction); at++) {
+        if (*at == '.') {
+            is_fraction = 1;
+        } else if (*at == '0' && ret->count == 0) {
+            exponent -= is_fraction;
+        } else if (*at == '0') {
+            exponent += !is_fraction;
+            zeros++;
+        } else if (ret->count + zeros < NUMBER_DIGITS_MAX) {
+            exponent += !is_fraction;
+            memset(ret->digits + ret->count, '0', zeros);
+            ret->count += zeros;
+            ret->digits[ret->count++] = *at;
+            zeros = 0;
+        } else {
+            return 0;
+        }
+    }
+    if (*at == 'e' || *at == 'E') {
+        long long more = strtoll(at + 1, NULL, 10);
+
+        exponent += more > INT32_MAX ? INT32_MAX : more < INT32_MIN ? INT32_MIN : more;
+    }
+    ret->exponent = ret->count == 0 ? 0 : (int)(exponent % (EXPONENT_MAX + 1));
+    return ret->count == 0 || ret->exponent == exponent;
+}
+
+/* Takes so many digits as an integer. Returns 0 if that needs more than 64 bits. */
+static int digits_take(const struct decimal *n, size_t count, uint64_t *ret)
+{
+    *ret = 0;
+    for (size_t i = 0; i < count; i++) {
+        uint64_t digit = i < n->count ? (uint64_t)(n->digits[i] - '0') : 0;
+
+        if (__builtin_mul_overflow(*ret, 10, ret) || __builtin_add_overflow(*ret, digit, ret)) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+/* The double of the next lower number with PLAIN_DIGITS, or of this one if it has no more. */
+static double digits_floor(const struct decimal *n)
+{
+    char text[48];
+    uint64_t digits;
+
+    if (n->exponent < PLAIN_EXPONENT_MIN) {
+        return n->is_negative ? -1e-307 : 0;
+    }
+    (void)digits_take(n, PLAIN_DIGITS, &digits); /* they fit */
+    digits += n->is_negative && n->count > PLAIN_DIGITS;
+    (void)snprintf(text, sizeof text, "%s%" PRIu64 "e%d", n->is_negative ? "-" : "", digits,
+                   n->exponent - (int)PLAIN_DIGITS);
+    return strtod(text, NULL);
+}
+
+static size_t tail_encode(const struct decimal *n, double lower, char out[INDEX_NUMBER_SIZE_MAX])
+{
+    uint32_t exponent = (uint32_t)(n->exponent + EXPONENT_MAX);
+    size_t len = INDEX_NUMBER_SIZE;
+
+    encode_number(lower, HAS_TAIL, out);
+    out[len++] = (char)(exponent >> 8);
+    out[len++] = (char)exponent;
+    for (size_t i = 0; i < n->count; i += 2) {
+        int second = i + 1 < n->count ? n->digits[i + 1] - '0' : 0;
+
+        out[len++] = (char)(1 + (n->digits[i] - '0') * 10 + second);
+    }
+    out[len++] = 0;
+    for (size_t i = INDEX_NUMBER_SIZE; n->is_negative && i < len; i++) {
+        out[i] = (char)~out[i];
+    }
+    return len;
+}
+
+static size_t decimal_encode(const struct decimal *n, char out[INDEX_NUMBER_SIZE_MAX])
+{
+    const double highest = 0x1p64 - 0x1p11; /* the double of UINT64_MAX */
+    int has_fraction = (int)n->count > n->exponent;
+    uint64_t whole = 0;
+    double lower;
+
+    if (n->count == 0 ||
+        (n->exponent > (int)PLAIN_DIGITS && digits_take(n, (size_t)n->exponent, &whole) &&
+         (!n->is_negative || whole <= (UINT64_C(1) << 63) - (has_fraction ? 1u : 0u)))) {
+        if (n->count == 0 || !has_fraction) {
+            encode_integer(whole, n->is_negative, out);
+            return INDEX_NUMBER_SIZE;
+        }
+        if (whole >= 1ULL << 53) {
+            return 0;
+        }
+        return tail_encode(n, n->is_negative ? -(double)(whole + 1) : (double)whole, out);
+    }
+    lower = digits_floor(n);
+    if (n->count <= PLAIN_DIGITS && n->exponent >= PLAIN_EXPONENT_MIN) {
+        encode_number(lower, 0, out);
+        return INDEX_NUMBER_SIZE;
+    }
+    if (!n->is_negative && n->exponent > (int)PLAIN_DIGITS && lower < 0x1p64) {
+        lower = highest;
+    }
+    return tail_encode(n, lower, out);
+}
+
+size_t secondary_encode_number(const char *text, char out[INDEX_NUMBER_SIZE_MAX])
+{
+    struct decimal n;
     int negative = *text == '-';
     const char *at = text + negative;
     uint64_t magnitude = 0;
@@ -106,23 +235,21 @@ int secondary_encode_number(const char *text, char out[INDEX_NUMBER_SIZE])
     if (!is_digit(*at) && *at != '.' && *at != 'e' && *at != 'E' &&
         (!negative || magnitude <= 1ULL << 63)) {
         encode_integer(magnitude, negative, out);
-        return 0;
+        return INDEX_NUMBER_SIZE;
     }
     if (*at == '.' && decimals_read(at + 1, magnitude, &d)) {
         encode_number(negative ? -d : d, 0, out);
+        return INDEX_NUMBER_SIZE;
+    }
+    if (!decimal_read(text, &n) || (n.exponent > DBL_MAX_10_EXP && !isfinite(strtod(text, NULL)))) {
         return 0;
     }
-    d = strtod(text, NULL);
-    if (!isfinite(d)) {
-        return KVS_EINVAL;
-    }
-    encode_number(d, 0, out);
-    return 0;
+    return decimal_encode(&n, out);
 }
 
 int secondary_encode(uint32_t type, struct kvs_slice text, char *buf, size_t *ret_len)
 {
-    char number[64], *end;
+    char number[NUMBER_TEXT_SIZE], *end;
 
     if (type == SECONDARY_STRING) {
         if (text.len > KVS_INDEX_KEY_SIZE_MAX) {
@@ -143,8 +270,8 @@ int secondary_encode(uint32_t type, struct kvs_slice text, char *buf, size_t *re
         return KVS_EINVAL; /* strtod() would also accept hexadecimal numbers and nan */
     }
     (void)strtod(number, &end);
-    *ret_len = INDEX_NUMBER_SIZE;
-    return *end != '\0' ? KVS_EINVAL : secondary_encode_number(number + (number[0] == '+'), buf);
+    *ret_len = *end != '\0' ? 0 : secondary_encode_number(number + (number[0] == '+'), buf);
+    return *ret_len == 0 ? KVS_EINVAL : 0;
 }
 
 /* Prints what %.15g would, if that has at most four decimals, but many times faster. Otherwise ptr
@@ -177,6 +304,50 @@ static struct kvs_slice decimal_print(double d, char buf[NUMBER_TEXT_SIZE])
     return kvs_slice(at, (size_t)(end - at));
 }
 
+static void tail_read(struct kvs_slice encoded, struct decimal *ret)
+{
+    const uint8_t *tail = (const uint8_t *)encoded.ptr + INDEX_NUMBER_SIZE;
+    size_t len = encoded.len - INDEX_NUMBER_SIZE;
+    unsigned flip = tail[len - 1];
+
+    ret->is_negative = flip != 0;
+    ret->exponent = (int)((tail[0] ^ flip) << 8 | (tail[1] ^ flip)) - EXPONENT_MAX;
+    ret->count = 0;
+    for (size_t i = 2; i + 1 < len && ret->count < NUMBER_DIGITS_MAX; i++) {
+        unsigned pair = (tail[i] ^ flip) - 1;
+
+        ret->digits[ret->count++] = (char)('0' + pair / 10 % 10);
+        ret->digits[ret->count++] = (char)('0' + pair % 10);
+    }
+    ret->count -= ret->digits[ret->count - 1] == '0';
+}
+
+static struct kvs_slice tail_print(struct kvs_slice encoded, char buf[NUMBER_TEXT_SIZE])
+{
+    static const char ZEROS[] = "0000";
+    struct decimal n;
+    const char *sign;
+    int count;
+
+    tail_read(encoded, &n);
+    sign = n.is_negative ? "-" : "";
+    count = (int)n.count;
+    if (n.exponent <= 0 && n.exponent > -(int)strlen(ZEROS)) {
+        (void)snprintf(buf, NUMBER_TEXT_SIZE, "%s0.%.*s%.*s", sign, -n.exponent, ZEROS, count,
+                       n.digits);
+    } else if (n.exponent > 0 && n.exponent < count) {
+        (void)snprintf(buf, NUMBER_TEXT_SIZE, "%s%.*s.%.*s", sign, n.exponent, n.digits,
+                       count - n.exponent, n.digits + n.exponent);
+    } else if (n.exponent >= count && n.exponent - count <= (int)strlen(ZEROS)) {
+        (void)snprintf(buf, NUMBER_TEXT_SIZE, "%s%.*s%.*s", sign, count, n.digits,
+                       n.exponent - count, ZEROS);
+    } else {
+        (void)snprintf(buf, NUMBER_TEXT_SIZE, "%s%c%s%.*se%+03d", sign, n.digits[0],
+                       count > 1 ? "." : "", count - 1, n.digits + 1, n.exponent - 1);
+    }
+    return kvs_slice_str(buf);
+}
+
 struct kvs_slice secondary_decode(uint32_t type, struct kvs_slice encoded, char *buf)
 {
     struct kvs_slice text;
@@ -186,9 +357,12 @@ struct kvs_slice secondary_decode(uint32_t type, struct kvs_slice encoded, char 
     if (type == SECONDARY_STRING) {
         return encoded;
     }
+    if (encoded.len > INDEX_NUMBER_SIZE + 3) {
+        return tail_print(encoded, buf);
+    }
     d = encoded.len == INDEX_NUMBER_SIZE ? decode_number(encoded.ptr, &rest) : 0;
     /* A double cannot represent all integers of this size. */
-    if (fabs(d) >= 0x1p53 && fabs(d) < 0x1p64) {
+    if (fabs(d) >= 0x1p53 && d >= -0x1p63 && d < 0x1p64) {
         (void)snprintf(buf, NUMBER_TEXT_SIZE, "%s%" PRIu64, d < 0 ? "-" : "",
                        d < 0 ? (uint64_t)-d - rest : (uint64_t)d + rest);
         return kvs_slice_str(buf);
@@ -204,6 +378,39 @@ struct kvs_slice secondary_decode(uint32_t type, struct kvs_slice encoded, char 
         }
     }
     return kvs_slice_str(buf);
+}
+
+struct kvs_slice secondary_number_renew(struct kvs_slice stored, char room[INDEX_NUMBER_SIZE_MAX])
+{
+    char text[NUMBER_TEXT_SIZE];
+    uint32_t rest;
+    size_t len;
+    double d;
+
+    if (stored.len == sizeof(double)) { /* journal format 1 had no difference */
+        memset(room, 0, INDEX_NUMBER_SIZE);
+        stored = kvs_slice(memcpy(room, stored.ptr, stored.len), INDEX_NUMBER_SIZE);
+    }
+    if (stored.len != INDEX_NUMBER_SIZE) {
+        return stored;
+    }
+    d = decode_number(stored.ptr, &rest);
+    /* NOLINTNEXTLINE: exact equality is intended */
+    if ((d >= -0x1p63 && d < 0x1p64 && d == floor(d)) || decimal_print(d, text).ptr != NULL) {
+        return stored;
+    }
+    len = secondary_encode_number(secondary_decode(SECONDARY_NUMBER, stored, text).ptr, room);
+    return len == 0 ? stored : kvs_slice(room, len);
+}
+
+size_t secondary_number_round(char *encoded, size_t len)
+{
+    char text[NUMBER_TEXT_SIZE];
+
+    if (len > INDEX_NUMBER_SIZE) {
+        encode_number(strtod(tail_print(kvs_slice(encoded, len), text).ptr, NULL), 0, encoded);
+    }
+    return INDEX_NUMBER_SIZE;
 }
 
 /* ---- positions ------------------------------------------------------------------------------- */
