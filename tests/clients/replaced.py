@@ -53,4 +53,4 @@ with tempfile.TemporaryDirectory() as folder, subprocess.Popen(
     found = call(*WRITES, ["get", "k"], ["add", "n", 1])
     assert found == [*first, "old", 2], found
     for name in "t", "t_restored":
-        kvsctl("tables", "delete", name, "--confirm", name)
+        kvsctl("tables", "delete", name, "--confirm", name, "--force")

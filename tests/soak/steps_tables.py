@@ -32,7 +32,9 @@ def create(w: World, table: Table, *options: object) -> None:
 
 def delete(w: World, name: str) -> None:
     w.tables.pop(name, None)
-    words = ("tables", "delete", name, "--confirm", name)
+    words: tuple[str, ...] = ("tables", "delete", name, "--confirm", name)
+    if name.endswith(("_replaced", "_restored", "redis-2")):  # they may be former ones
+        words += ("--force",)
     w.kvsctl(*words, is_done=lambda: not w.has_table(name))
 
     def is_forgotten() -> None:

@@ -12,6 +12,7 @@ const REST_MS = 250; // between requests, since every change of a busy table may
 interface Change {
   id: string;
   sort?: string;
+  sort_desc?: string; // takes its place in descending order
   item?: Item; // missing if it is not in the result
 }
 
@@ -46,6 +47,7 @@ export async function* liveItems(
 ): AsyncGenerator<Item[]> {
   const path = `${livePath(table, raw)}&wait=10s`;
   const direction = raw['order'] === 'desc' ? -1 : 1;
+  const sortOf = (row: Change) => (direction < 0 && row.sort_desc) || row.sort!;
   const rows = new Map<string, Change>();
   let after = 'start';
   let hasNews = false;
@@ -67,7 +69,7 @@ export async function* liveItems(
     if (page.ready && hasNews) {
       hasNews = false;
       yield [...rows.values()]
-        .sort((a, b) => (a.sort! < b.sort! ? -direction : direction))
+        .sort((a, b) => (sortOf(a) < sortOf(b) ? -direction : direction))
         .map((row) => row.item!);
     }
     await pause(page.ready ? REST_MS : 0);

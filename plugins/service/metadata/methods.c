@@ -75,7 +75,8 @@ static const struct kvs_param DROP_PARAMS[] = {
     KVS_QUERY("force", BOOL, .fallback = "false",
               .help =
                   "delete it even if its transactions with other tables do not finish within 10 "
-                  "seconds. Those tables may then keep only a part of such a transaction"),
+                  "seconds. Those tables may then keep only a part of such a transaction. Also "
+                  "delete it if the table that has just replaced it needs it to recognize retries"),
     MAP_VERSION,
 };
 

@@ -527,7 +527,9 @@ static enum outcome delete_run(struct ctl *ctl)
 
 static const struct option_row DELETE_OPTIONS[] = {
     {OPTION_CONFIRM},
-    {"force", NULL, "even if other tables then keep a part\nof an unfinished transaction",
+    {"force", NULL,
+     "even if other tables then keep a part\nof an unfinished transaction, or a retry\nmay be "
+     "applied again",
      OPTION_FLAG},
     {NULL, NULL, NULL, 0},
 };

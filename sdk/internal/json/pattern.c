@@ -21,14 +21,14 @@
 /* Backtracking is given up after this work, and so much for each byte of the text. */
 #define BACKTRACK_WORK          20000u
 #define BACKTRACK_WORK_PER_BYTE 128u
-/* The other algorithm has a state for each count of a repetition, and compares all its states. */
+/* The other algorithm has a state for each count of a range, and compares all its states. */
 #define ONCE_REPEATS_MAX 32u
 #define ONCE_ROOM_COUNT  1024u
 
 struct compiled {
     struct pattern pattern; /* must be first */
     pcre2_code *code;
-    struct kvs_slice text; /* as translated */
+    struct kvs_slice once; /* its text for once_match */
     uint32_t options;
     uint32_t repeats_max; /* a repetition that fails may have read so much without moving */
 };
@@ -38,7 +38,7 @@ struct compiled {
 struct translator {
     struct job *job;
     const char *at, *end;
-    struct list out;
+    struct list out, once; /* the latter is for once_match */
     uint32_t repeats_max;
     const char *flaw;
 };
@@ -142,6 +142,22 @@ static int range_skip(struct translator *t)
     return t->repeats_max <= REPEATS_MAX || flaw_note(t, "a repetition can count up to 1000");
 }
 
+/* The other algorithm counts the repetitions of a character, and has a state for each count. It
+ * does not count those of a group. */
+static void piece_append(struct translator *t, struct kvs_slice piece, int is_character)
+{
+    int needs_group = is_character && t->at < t->end && is_one_of(*t->at, "+{");
+
+    list_append(t->job, &t->out, piece);
+    if (needs_group) {
+        list_append(t->job, &t->once, kvs_slice_str("(?:"));
+    }
+    list_append(t->job, &t->once, piece);
+    if (needs_group) {
+        list_append(t->job, &t->once, kvs_slice_str(")"));
+    }
+}
+
 /* Translates one piece. Returns whether a repetition may follow it. */
 static int piece_translate(struct translator *t, int may_repeat)
 {
@@ -162,9 +178,14 @@ static int piece_translate(struct translator *t, int may_repeat)
         (c == '{' && !range_skip(t))) {
         return 0;
     }
-    list_append(t->job, &t->out,
-                c < 128 && MEANINGS[c] != NULL ? kvs_slice_str(MEANINGS[c]) : between(from, t->at));
-    return !is_repetition && !is_one_of(*from, "(|^$");
+    while (t->at < t->end && ((unsigned char)*t->at & 0xc0u) == 0x80u) {
+        t->at++; /* the rest of a character */
+    }
+    may_repeat = !is_repetition && !is_one_of(*from, "(|^$");
+    piece_append(t,
+                 c < 128 && MEANINGS[c] != NULL ? kvs_slice_str(MEANINGS[c]) : between(from, t->at),
+                 may_repeat && c != ')');
+    return may_repeat;
 }
 
 /* ---- running --------------------------------------------------------------------------------- */
@@ -251,7 +272,7 @@ static int once_match(struct matcher *m, const struct compiled *c, struct kvs_sl
     pcre2_code *code;
 
     list_append(m->job, &form, kvs_slice_str(is_whole ? "(?:" : "(?s).*(?:"));
-    list_append(m->job, &form, c->text);
+    list_append(m->job, &form, c->once);
     list_append(m->job, &form, kvs_slice_str(is_whole ? ")\\z" : ")"));
     code = room == NULL ? NULL : code_compile(m->job, list_text(&form), options, &error);
     if (code == NULL) {
@@ -324,10 +345,10 @@ struct pattern *pattern_parse(struct job *j, struct kvs_slice text, int is_whole
         return NULL;
     }
     *c = (struct compiled){.pattern.matches = pattern_matches,
-                           .text = list_text(&t.out),
+                           .once = list_text(&t.once),
                            .options = options,
                            .repeats_max = t.repeats_max};
-    c->code = code_compile(j, c->text, options, &error);
+    c->code = code_compile(j, list_text(&t.out), options, &error);
     if (error != 0) {
         *ret_flaw = error_text(j, error);
     }

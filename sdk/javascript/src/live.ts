@@ -75,8 +75,10 @@ export class Live<T = any> implements AsyncIterableIterator<Snapshot<T>> {
     });
     const page = (await this.table.call(request)).value;
     if (page.reset) for (const id of [...this.held.keys()]) this.set(id);
-    for (const { id, sort, item } of page.changes)
+    for (const { id, item, ...row } of page.changes) {
+      const sort = (this.descending && row.sort_desc) || row.sort;
       this.set(id, item && { sort, item: new Item(item, this.schema) });
+    }
     this.cursor = page.next;
     return Boolean(page.ready);
   }

@@ -116,7 +116,10 @@ class Live(Generic[V]):
         def entry_of(row: Dict[str, Any]) -> Optional[Entry]:
             if "item" not in row:
                 return None
-            return str(row["sort"]), Item(dict(row["item"]), self._model)
+            sort = (
+                row.get("sort_desc", row["sort"]) if self._descending else row["sort"]
+            )
+            return str(sort), Item(dict(row["item"]), self._model)
 
         page, rows = parse_page(reply, "changes")
         if not page["next"]:

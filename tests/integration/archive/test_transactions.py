@@ -317,3 +317,19 @@ def test_a_joint_renaming_is_checked_as_a_whole(replaced):
         body = {"name": "a", "keep_as": "x", "with": [other | change]}
         assert replaced.ask("POST", "/v1/tables/a_replaced/rename", body)[0] == status
     assert [value_in(replaced, t) for t in "ab"] == [1, 1]
+
+
+def test_a_former_table_stays_while_it_recognizes_retries(server, tmp_path):
+    def pay():
+        add = [{"op": "add", "key": "k", "by": 10}]
+        server.ask("POST", "/v1/tables/b/batch", add, {"Idempotency-Key": "payment"})
+
+    pay()
+    ctl(server, "backup", tmp_path / "monday")
+    ctl(server, "restore", tmp_path / "monday", "--replace")
+    status, problem = server.ask("DELETE", "/v1/tables/b_replaced")
+    assert status == 409 and "recognize retries" in problem["detail"]
+    pay()
+    assert value_in(server, "b") == 10
+    server.must("DELETE", "/v1/tables/a_replaced")  # it has had no such write
+    ctl(server, "tables", "delete", "b_replaced", "--confirm", "b_replaced", "--force")

@@ -63,7 +63,7 @@ def cursor_from_before_a_restore():
         kvsctl(a, "restore", a.data + ".backup")
         until("it is of another table", lambda: a.ask("GET", path)[0] == 400)
         kvsctl(a, "restore", a.data + ".backup", "--replace")
-        a.must("DELETE", "/v1/tables/t_replaced")
+        a.must("DELETE", "/v1/tables/t_replaced?force=true")
         until("its table is replaced", lambda: a.ask("GET", path)[0] == 410)
 
 

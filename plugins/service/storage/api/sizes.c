@@ -22,6 +22,7 @@ struct links {
     uint64_t count;   /* of the notes that link the table with others, where this server leads */
     uint32_t own, others; /* partitions of it and of other tables for which that count is certain */
     uint32_t is_dated;    /* a replica of any table has seen a transaction */
+    uint32_t has_retries; /* N4: another table needs it to recognize retries */
 };
 
 struct tour {
@@ -81,6 +82,24 @@ static int filled_put(struct kvs_buf *list, const struct table *t, const struct 
     return st.item_count > 0;
 }
 
+static int has_recent_heir(const struct table *t, const struct part *part)
+{
+    const struct storage *s = part->svc;
+    uint64_t now_ms = kvs_now_ms(s->host);
+
+    for (const struct former_name *n = t->former_names;
+         n < t->former_names + FORMER_NAME_MAX && n->name[0] != '\0'; n++) {
+        const struct table *heir =
+            map_table_by_name(loop_here(part->svc)->map, kvs_slice_str(n->name));
+
+        if (heir != NULL && heir->first_id != t->first_id &&
+            now_ms < n->until_ms + s->conf->idempotency_window_ms) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* A leader with a lease has all notes that count. Its map keeps it from adding links. */
 static void links_add(struct links *links, const struct table *closed, const struct table *t,
                       const struct part *part)
@@ -88,6 +107,7 @@ static void links_add(struct links *links, const struct table *closed, const str
     struct partition *p = part->partition;
 
     links->is_dated |= partition_latest_transaction(p) != 0 || partition_note_count(p) > 0;
+    links->has_retries |= t == closed && partition_knows_retries(p) && has_recent_heir(t, part);
     if (closed == NULL || !closed->is_closed || t->parent_id != 0 || t->limits.is_copy ||
         partition_role(p) != PARTITION_LEADER) {
         return;
@@ -101,9 +121,11 @@ static void links_add(struct links *links, const struct table *closed, const str
 
 static void links_put(struct kvs_buf *b, const struct links *links)
 {
-    kvs_buf_printf(
-        b, "\"version\":%" PRIu64 ",\"count\":%" PRIu64 ",\"own\":%u,\"others\":%u,\"dated\":%u",
-        links->version, links->count, links->own, links->others, links->is_dated);
+    kvs_buf_printf(b,
+                   "\"version\":%" PRIu64 ",\"count\":%" PRIu64
+                   ",\"own\":%u,\"others\":%u,\"dated\":%u,\"retries\":%u",
+                   links->version, links->count, links->own, links->others, links->is_dated,
+                   links->has_retries);
 }
 
 static void tour_run(struct kvs_task *task)

@@ -124,7 +124,7 @@ def test_the_table_is_replaced(trip, words, tmp_path):
     assert b"is newer" in source.run("export", "--resume", file, status=1).stderr
     os.utime(file, (4e9, 4e9))  # a copy of the file no longer shows its age
     assert b"has changed" in source.run("export", "--resume", file, status=1).stderr
-    stage.server.api("DELETE", f"/v1/tables/{source.name}_replaced")
+    stage.server.api("DELETE", f"/v1/tables/{source.name}_replaced?force=true")
 
 
 def test_the_export_is_resumed(trip, tmp_path):

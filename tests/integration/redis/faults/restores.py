@@ -132,7 +132,7 @@ def other_partitions():
     with working(fan_out, count, pipeline) as progress:
         for partitions in 3, 1, 4, 2:
             kvsctl("restore", work.name + "/monday", "redis-0", "--replace", "--partitions", partitions)
-            kvsctl("tables", "delete", "redis-0_replaced", "--confirm", "redis-0_replaced")
+            kvsctl("tables", "delete", "redis-0_replaced", "--confirm", "redis-0_replaced", "--force")
             progress()
     check(cache.read() == [b"invalidate", None], "a client cache is emptied")
     for tag in tags(2):

@@ -147,7 +147,7 @@ def test_a_stream_takes_an_empty_event_id_and_forbids_compression(server, path):
     [
         {"op": "put", "value": "1", "if_absent": True},
         {"op": "add", "by": 1},
-        {"op": "patch", "patch": {}, "upsert": True},
+        {"op": "patch", "merge": {}, "upsert": True},
     ],
 )
 def test_the_expiry_of_an_item_precedes_its_successor(server, write, query):
@@ -156,7 +156,10 @@ def test_the_expiry_of_an_item_precedes_its_successor(server, write, query):
     put = {"op": "put", "key": "k", "value": "0", "expires_at": 1}
     for _ in range(5):
         server.must("POST", table + "/batch", [put])
-        server.must("POST", table + "/batch" + query, [write | {"key": "k"}])
+        (result,) = server.must(
+            "POST", table + "/batch" + query, [write | {"key": "k"}]
+        )
+        assert result["status"] < 300, result
     while kinds.count("put") < 10:
         page = server.must("GET", f"{table}/changes?wait=5s&after={cursor}")
         kinds, cursor = kinds + [c["kind"] for c in page["changes"]], page["next"]

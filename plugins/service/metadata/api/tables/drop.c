@@ -88,6 +88,16 @@ static void refuse_linked(struct metadata *self, struct kvs_request *req)
                      d->has_links ? "it has" : "partitions without a leader may have its");
 }
 
+static void refuse_needed(struct metadata *self, struct kvs_request *req)
+{
+    kvs_effect_none(req);
+    metadata_problem(self, req, 409, "conflict", 0,
+                     "the table was not deleted, because another one has just got its name, and "
+                     "needs it to recognize retries. Wait until idempotency.window has passed, by "
+                     "default ten minutes. With force=true, or --force in kvsctl, the retry of an "
+                     "earlier write may be applied again");
+}
+
 /* ---- counting the links ---------------------------------------------------------------------- */
 
 static uint64_t waited_ms(const struct metadata *self, const struct kvs_request *req)
@@ -160,7 +170,9 @@ static void links_judge(const struct survey_plan *v, struct kvs_request *req,
     uint64_t ms = waited_ms(self, req);
 
     d->has_links = v->links.count > 0;
-    if (is_unlinked(v, req)) {
+    if (v->links.has_retries && req->args[ARG_FORCE].u == 0) { /* N4 */
+        metadata_propose(self, req, reopening_of(t), subject_of(req, t), refuse_needed);
+    } else if (is_unlinked(v, req)) {
         drop_propose(self, req, t, d->closed);
     } else if (ms < PATIENCE_MS) {
         metadata_wait(self, req, UINT64_MAX, timing_at_most(LOOK_MS + ms / 8, PATIENCE_MS - ms),

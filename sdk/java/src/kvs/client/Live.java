@@ -20,10 +20,11 @@ import kvs.client.Snapshot.Difference;
 public final class Live implements Iterable<Snapshot>, Iterator<Snapshot> {
     /** The item is null if it is not in the result. */
     private record Entry(String id, String sort, Item item) {
-        static Entry of(Map<String, Object> row, Mapper mapper) {
+        static Entry of(Map<String, Object> row, Mapper mapper, boolean isDescending) {
             String id = Objects.requireNonNull((String) row.get("id"), "a change has no id");
             Object item = row.get("item");
-            return new Entry(id, "" + row.get("sort"),
+            String sort = isDescending && row.containsKey("sort_desc") ? "sort_desc" : "sort";
+            return new Entry(id, "" + row.get(sort),
                     item == null ? null : Item.of(Json.object(item), mapper));
         }
     }
@@ -37,7 +38,7 @@ public final class Live implements Iterable<Snapshot>, Iterator<Snapshot> {
 
     Live(Table table, String path, byte[] routingKey, boolean isDescending) {
         var source = new Pages.Source<>(path, "after", routingKey,
-                Pages.listOf("changes", row -> Entry.of(row, table.mapper)));
+                Pages.listOf("changes", row -> Entry.of(row, table.mapper, isDescending)));
         pages = new Pages<>(table, source, "start");
         Comparator<Entry> ascending = Comparator.comparing(Entry::sort);
         order = isDescending ? ascending.reversed() : ascending;
