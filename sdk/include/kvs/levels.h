@@ -23,7 +23,6 @@
 #define KVS_LEVEL_EXACT_NUMBERS 12u /* the given entries of an index keep all digits */
 #define KVS_LEVEL_LATE_DROPS    12u /* an index without a path outlasts the check of a new one */
 #define KVS_LEVEL_PAUSES        12u /* a backup must pause transactions, or say that it need not */
-#define KVS_LEVEL_FINGERPRINTS  12u /* a restored table recognizes retries from before */
 #define KVS_LEVEL_POSITIONS     12u /* a consistent read can say since when nothing has changed */
 #define KVS_LEVEL_PRECEDENCE    12u /* transactions take turns when memory is short */
 

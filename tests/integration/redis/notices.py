@@ -56,12 +56,13 @@ def the_setting_holds_for_all_databases(server):
     check(listener.read()[2] == b"__keyevent@1__:evicted", "an eviction has no event")
 
 
-def a_copy_does_not_claim_to_notify(server):
+def a_copy_notifies_like_the_others(server):
     r = server.client()
     wire.expect(server.ask("POST", "/v1/restore?table=redis-4", server.ask("POST", "/v1/tables/redis-0/backup", "").body), 201)
-    for database, letters in ((0, b"geE"), (4, b"")):
+    for database in (0, 4):
         r.gives("OK", "SELECT", database)
-        r.gives([b"notify-keyspace-events", letters], "CONFIG", "GET", "notify-keyspace-events")
+        r.gives(0, "DEL", "none")  # a write waits for the setting
+        r.gives([b"notify-keyspace-events", b"geE"], "CONFIG", "GET", "notify-keyspace-events")
 
 
 def a_broadcast_follows_select(server):
@@ -107,7 +108,7 @@ def main():
     a_refused_batch_has_no_events(server)
     each_change_of_a_long_string_has_its_event(server)
     the_setting_holds_for_all_databases(server)
-    a_copy_does_not_claim_to_notify(server)
+    a_copy_notifies_like_the_others(server)
     a_broadcast_follows_select(server)
     a_monitor_sees_commands(server)
     clients_may_be_killed(server)

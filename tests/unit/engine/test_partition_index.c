@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include <kvs/levels.h>
+
 #include "partition_world.h"
 
 enum { TAG = 1, SIZE = 2, COLOR = 3, N = 4 };
@@ -99,10 +101,11 @@ static void test_keys__pointer_into_json__finds_what_fits_the_type(void **state)
         {SECONDARY_STRING, "/a", "{\"b\":1e999,\"c\":99999999999999999999999,\"a\":\"x\"}", "x"},
         {SECONDARY_NUMBER, "/a", "{\"a\":[1,-0.0,0,2.50,1e3,\"7\",true]}", "1|0|0|2.5|1000"},
         {SECONDARY_NUMBER, "/a", "{\"a\":123456789012345678901234567890}",
-         "1.2345678901234568e+29"},
-        {SECONDARY_NUMBER, "/a", "{\"a\":[1e400,-1e400,1e-400,5e-324]}", "0|4.94065645841247e-324"},
+         "123456789012345678901234567890"},
+        {SECONDARY_NUMBER, "/a", "{\"a\":[1e400,-1e400,1e-400,5e-324]}", "1e-400|5e-324"},
         {SECONDARY_NUMBER, "/a",
-         "{\"a\":0.1000000000000000000000000000000000000000000000000000000000000000000001}", "0.1"},
+         "{\"a\":0.1000000000000000000000000000000000000000000000000000000000000000000001}",
+         "0.1000000000000000000000000000000000000000000000000000000000000000000001"},
         {SECONDARY_NUMBER, "/a", "{\"a\":[1.7976931348623157e308]}", "1.7976931348623157e+308"},
         {SECONDARY_NUMBER, "/a", "{\"a\":0x10}", ""},
         {SECONDARY_NUMBER, "/a", "{\"a\":NaN}", ""},
@@ -182,9 +185,9 @@ static void test_keys__explicit__text_is_checked(void **state)
         {"-9007199254740993", "-9007199254740993"},
         {"18446744073709551615", "18446744073709551615"},
         {"-9223372036854775808", "-9223372036854775808"},
-        {"18446744073709551616", "1.8446744073709552e+19"},
+        {"18446744073709551616", "18446744073709551616"},
         {"-1e-300", "-1e-300"},
-        {"1e-999", "0"},
+        {"1e-999", "1e-999"},
         {"007", "7"},
         {"", NULL},
         {"nan", NULL},
@@ -198,12 +201,16 @@ static void test_keys__explicit__text_is_checked(void **state)
         {"1e", NULL},
         {"-", NULL},
         {"1,5", NULL},
-        {"12345678901234567890123456789012345678901234567890123456789012345", NULL},
+        {"12345678901234567890123456789012345678901234567890"
+         "123456789012345678901234567890123456789012345678901",
+         NULL},
     };
     struct world w;
 
     (void)state;
     world_open(&w, 1, 0, 4);
+    w.conf.limits.feature_level = KVS_LEVEL_EXACT_NUMBERS;
+    partition_limits_set(w.p, &w.conf.limits);
     for (size_t i = 0; i < KVS_ARRAY_COUNT(CASES); i++) {
         struct index_value v = {kvs_slice_str("size"), kvs_slice_str(CASES[i].text)};
         struct write_op op = op_put("k", "v");

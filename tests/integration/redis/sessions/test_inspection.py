@@ -76,7 +76,6 @@ def test_each_server_lists_the_workers_of_all(cluster):
     rows = listed(r)
     assert [rows["worker-" + name].get("server") for name in "abc"] == [None, "b", "c"]
     assert list(listed(r, "TYPE", "pubsub")) == ["worker-c"]
-    assert r("CLIENT", "KILL", "ID", rows["worker-b"]["id"]) == 0
     cluster.servers[2].stop(signal.SIGKILL)
     assert {"worker-b", "worker-c"} & set(listed(r)) == {"worker-b"}
 

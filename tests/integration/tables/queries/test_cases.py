@@ -3,6 +3,7 @@
 import json
 from base64 import urlsafe_b64decode
 from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
 from itertools import count
 from random import Random
 
@@ -159,12 +160,12 @@ def test_a_cursor_hides_its_item_and_fits_one_filter(new_table):
     assert t.served("GET", "/items", where="@.a", cursor=cursor)[1]["examined"] == 1
 
 
-def test_decimals_sort_as_their_doubles(new_table):
+def test_decimals_sort_by_all_their_digits(new_table):
     t, rng = new_table(
         indexes=[{"name": "n", "path": "$.n", "type": "number"}]
     ), Random(1)
     texts = [
-        f"{rng.choice('- ')}{rng.randrange(10 ** rng.randrange(1, 18))}."
+        f"{rng.choice('- ')}{rng.randrange(10 ** rng.randrange(1, 16))}."
         f"{rng.randrange(10 ** rng.randrange(1, 18)):03}{rng.choice(['', '', 'e-7', 'E+30'])}"
         for _ in range(2000)
     ]
@@ -173,9 +174,6 @@ def test_decimals_sort_as_their_doubles(new_table):
     ]
     t.served("POST", "/batch", puts)
     items = [item for page in t.pages("n", limit=1000) for item in page["items"]]
-    indexed = [float(item["indexes"]["n"][0]) for item in items]
-    assert (
-        indexed
-        == [float(item["key"]) for item in items]
-        == sorted(map(float, set(texts)))
-    )
+    keys = [item["key"] for item in items]
+    assert list(map(Decimal, keys)) == sorted(map(Decimal, set(texts)))
+    assert [float(item["indexes"]["n"][0]) for item in items] == list(map(float, keys))

@@ -173,7 +173,8 @@ def test_an_index_without_a_path_outlasts_the_check_of_a_new_one(server, n, left
     server.must("POST", table + "/batch", [put])
     new = {"name": "n", "type": "number", "path": "/n"}
     change = {"drop_indexes": ["tag"], "add_indexes": [new | {"name": "tag"}]}
-    assert server.ask("PATCH", table, change)[0] == 400
+    assert server.ask("PATCH", table, change)[0] == 409
+    assert server.ask("PATCH", table, {"indexes": change["add_indexes"]})[0] == 400
     during = server.must("PATCH", table, change | {"add_indexes": [new]})
     names = [index["name"] for index in during["indexes"]]
     assert "tag" in names or "unchecked_from" not in during
