@@ -3,7 +3,7 @@
 import os
 
 import listening
-from world import Server, check, wire
+from world import Server, check, shortly, wire
 
 
 def changes_need_no_client_of_redis(server):
@@ -61,8 +61,7 @@ def a_copy_notifies_like_the_others(server):
     wire.expect(server.ask("POST", "/v1/restore?table=redis-4", server.ask("POST", "/v1/tables/redis-0/backup", "").body), 201)
     for database in (0, 4):
         r.gives("OK", "SELECT", database)
-        r.gives(0, "DEL", "none")  # a write waits for the setting
-        r.gives([b"notify-keyspace-events", b"geE"], "CONFIG", "GET", "notify-keyspace-events")
+        shortly("it has the setting", lambda: r("CONFIG", "GET", "notify-keyspace-events")[1] == b"geE")
 
 
 def a_broadcast_follows_select(server):

@@ -25,7 +25,8 @@ static void namings_take(struct hub *hub, struct kvs_slice bytes)
         uint64_t naming = kvs_read_u64(&namings);
 
         has_changed |= naming != l->naming;
-        l->must_inherit |= naming != l->naming && !is_first && hub->loop == 0 && database != 0;
+        l->is_new = naming != l->naming && !is_first;
+        l->must_inherit |= l->is_new && hub->loop == 0 && database != 0;
         l->naming = naming;
         l->is_looked_up = 0;
         if (l->must_inherit && naming != 0) {
@@ -85,7 +86,7 @@ int database_may_be_new(struct hub *hub, uint32_t database)
 {
     const struct layout *l = layout_of(hub, database);
 
-    if (l->naming != 0 || l->is_looked_up || hub->naming_count == 0) {
+    if ((l->naming != 0 && !l->is_new) || l->is_looked_up || hub->naming_count == 0) {
         return 0;
     }
     return database != 0 && database != CHANNELS_DB;
