@@ -7,7 +7,7 @@
 #include "index_paths.h"
 #include "items/items.h"
 #include "pointer.h"
-#include "redis_items.h"
+#include "whole/whole.h"
 
 uint64_t left_out_count(const json_t *partitions, const char *index)
 {
@@ -171,7 +171,7 @@ const char *left_out_reason(const json_t *index, const struct kvs_item *item)
     struct pointer_document d;
     struct index_paths paths;
 
-    if (*path == '\0' || !pointer_open(redis_value_of(item->key, item->value), &d)) {
+    if (*path == '\0' || !pointer_open(document_of(item->key, item->value), &d)) {
         return NULL;
     }
     if (!index_path_has_members(path)) {

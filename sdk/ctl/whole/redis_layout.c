@@ -29,3 +29,8 @@ const struct kvs_layout REDIS_LAYOUT = {.size = sizeof REDIS_LAYOUT,
                                         .derived_prefix = ALARM_PREFIX,
                                         .alias_prefix = ESCAPED_PREFIX,
                                         .describe = describe};
+
+struct kvs_slice document_of(struct kvs_slice key, struct kvs_slice value)
+{
+    return redis_value_of(key, value);
+}

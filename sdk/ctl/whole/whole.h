@@ -36,6 +36,8 @@ struct layouts {
 /* Stands in for the layout of procedure-redis in a cluster that lacks this plugin, but may have its
  * items. Its only function is `describe`, and no server loads its keys. */
 extern const struct kvs_layout REDIS_LAYOUT;
+/* The part of a value that indexes read. A long key of Redis precedes it. */
+struct kvs_slice document_of(struct kvs_slice key, struct kvs_slice value);
 
 static inline int layout_is_stand_in(const struct kvs_layout *l)
 {
