@@ -34,13 +34,15 @@ install_packages() {
     install_missing "${names[@]}"
 }
 
-has_pydantic() { PYTHONPATH=sdk/python python3 -B -c 'import kvs; kvs.connect().table("t", int)' 2>/dev/null; }
-
-# The tables with a type of the Python client need it. Debian 12 has only version 1, so it then comes from pip.
+# The tables with a type of the Python client need pydantic 2.10. Debian 12 has only version 1.
 install_pydantic() {
-    has_pydantic || install_missing python3-pydantic
-    has_pydantic || PIP_BREAK_SYSTEM_PACKAGES=1 python3 -m pip install --quiet --user 'pydantic >= 2.10' ||
-        say "pydantic 2.10 could not be installed, so tables with a type cannot be tested in Python"
+    local version dir
+    ! PYTHONPATH=sdk/python python3 -B -c 'import kvs; kvs.connect().table("t", int)' 2>/dev/null || return 0
+    version=$(python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])')
+    dir=${XDG_CACHE_HOME:-$HOME/.cache}/kvs/pydantic-$version
+    [ -d "$dir" ] || micromamba create -qy -p "$dir" -c conda-forge "python=$version" 'pydantic>=2.10' >/dev/null ||
+        say "without pydantic 2.10, or micromamba to install it, Python's tables with a type are not tested"
+    export PYTHONPATH=$dir/lib/python$version/site-packages
 }
 
 install_for_tests() {
