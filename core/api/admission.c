@@ -175,7 +175,9 @@ static uint64_t key_mix(uint64_t key, uint64_t word)
 }
 
 /* Requests with one key have about the same cost. They have the same caller, method, table and
- * parameters, the same small numbers in these, such as a limit, and bodies of a similar size. */
+ * parameters, the same small numbers in these, such as a limit, and bodies of a similar size.
+ * Forwarded ones have their own lanes, or two servers could fill their slots with batches that wait
+ * for their parts on the other. */
 static uint64_t key_of(const struct kvs_request *req)
 {
     const struct kvs__route *r = req->host_data;
@@ -195,7 +197,7 @@ static uint64_t key_of(const struct kvs_request *req)
     for (size_t i = 0; i < table.len; i++) {
         shape = shape * 33 + (unsigned char)table.ptr[i];
     }
-    return key_mix(key_mix(key_mix(0, (uintptr_t)r), shape), caller_hash);
+    return key_mix(key_mix(key_mix(req->forwarded != 0, (uintptr_t)r), shape), caller_hash);
 }
 
 static int is_unused(const struct kvs__lane *l)
@@ -244,6 +246,7 @@ static void slot_take(struct kvs__lane *l, struct kvs_request *req)
 {
     (void)atomic_fetch_add_explicit(&l->slot_count, 1, memory_order_relaxed);
     req->slot = l;
+    req->step_aside = kvs__slot_leave;
     timing_begin(l, req);
 }
 

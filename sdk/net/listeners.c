@@ -3,6 +3,8 @@
  * Accepts connections on all event loops; see kvs/net.h. */
 #define _GNU_SOURCE /* accept4, POLLRDHUP */
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -18,6 +20,7 @@
 #define DOUBLINGS_MAX    4u
 #define ACCEPTS_AT_CLOSE 1024u
 #define REST_MS          250u /* without free descriptors */
+#define HESITATION_MS    250u
 #define DRAIN_LOOK_MS    5u
 #define URLS_MAX         8u /* further addresses work, but are not published */
 #define ADDRESS_SIZE     80u
@@ -132,6 +135,19 @@ static void acceptor_stop(void *arg)
 int kvs_socket_has_ended(int fd)
 {
     return poll(&(struct pollfd){.fd = fd, .events = POLLRDHUP}, 1, 0) > 0;
+}
+
+/* The system knows that even if this server was too busy to look in between. The segment that ends
+ * a stream counts as an acknowledgment, but not as data. All these times are ages. */
+int kvs_socket_is_given_up(int fd)
+{
+    struct tcp_info info;
+    socklen_t len = sizeof info;
+
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+           info.tcpi_state == TCP_CLOSE_WAIT &&
+           info.tcpi_last_data_sent >= info.tcpi_last_data_recv &&
+           info.tcpi_last_data_recv > info.tcpi_last_ack_recv + HESITATION_MS;
 }
 
 /* ---- on the main thread ---------------------------------------------------------------------- */

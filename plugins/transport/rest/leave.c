@@ -7,13 +7,9 @@
  * can try that (park.c). For other requests, the time decides: a client that has nothing more to
  * send says so right after its request. */
 #define _GNU_SOURCE /* POLLRDHUP */
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 
 #include "rest_private.h"
-
-#define HESITATION_MS 250u
 
 enum client_state client_state_of(int fd)
 {
@@ -25,18 +21,6 @@ enum client_state client_state_of(int fd)
     return (p.revents & (POLLERR | POLLHUP)) != 0 ? CLIENT_GONE : CLIENT_ENDED;
 }
 
-/* The system knows that even if this server was too busy to look in between. The segment that ends
- * a stream counts as an acknowledgment, but not as data. */
-int client_has_given_up(int fd)
-{
-    struct tcp_info info;
-    socklen_t len = sizeof info;
-
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
-           info.tcpi_state == TCP_CLOSE_WAIT &&
-           info.tcpi_last_data_recv > info.tcpi_last_ack_recv + HESITATION_MS;
-}
-
 int client_has_left(struct connection *c)
 {
     enum client_state state = client_state_of(c->fd);
@@ -46,5 +30,5 @@ int client_has_left(struct connection *c)
     /* Other servers and clients with TLS never close only one direction. */
     return state == CLIENT_GONE ||
            (state == CLIENT_ENDED &&
-            (x->was_open || x->peer || c->server->secure || client_has_given_up(c->fd)));
+            (x->was_open || x->peer || c->server->secure || kvs_socket_is_given_up(c->fd)));
 }

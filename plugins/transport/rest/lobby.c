@@ -84,7 +84,7 @@ void lobby_enter(void *servers, uint32_t loop, int take_fd, const char *peer)
     struct rest *rest = s->rest;
 
     (void)peer;
-    if (client_has_given_up(take_fd)) {
+    if (kvs_socket_is_given_up(take_fd)) {
         (void)close(take_fd);
     } else if (atomic_load_explicit(&rest->open, memory_order_relaxed) >=
                (uint64_t)rest->conf->connections_max) {

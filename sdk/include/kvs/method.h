@@ -401,6 +401,7 @@ struct kvs_request {
 
     /* Since ABI 1.11. Used by the host; see kvs_charge. */
     void (*charge)(void *lane);
+    void (*step_aside)(struct kvs_request *req);
     void *lane, *slot;
 };
 
@@ -414,6 +415,15 @@ static inline void kvs_charge(const struct kvs_request *req)
 {
     if (KVS_HAS(req, slot) && req->charge != NULL) {
         req->charge(req->lane);
+    }
+}
+
+/* Lets the next request of its kind begin. Call this when a request starts to wait for something
+ * that the others may not need, such as a certain item. */
+static inline void kvs_step_aside(struct kvs_request *req)
+{
+    if (KVS_HAS(req, slot) && req->slot != NULL) {
+        req->step_aside(req);
     }
 }
 

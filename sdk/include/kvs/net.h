@@ -55,6 +55,9 @@ size_t kvs_listeners_advertised(const struct kvs_listeners *all, uint32_t i, cha
 void kvs_drain_wait(uint64_t limit_ms, uint32_t (*count)(void *self), void *self);
 /* Whether the other side has closed its half, though input may be unread. On any thread. */
 int kvs_socket_has_ended(int fd);
+/* Whether it has done so a while after its last byte, and has got nothing since that byte. A client
+ * that only has nothing more to send says so at once. */
+int kvs_socket_is_given_up(int fd);
 
 /* ---- for `review` (kvs/plugin.h) ------------------------------------------------------------- */
 

@@ -168,6 +168,9 @@ int route_has_turn(const struct route *r, const struct hold_wait *w, enum hold_t
 {
     char room[HELD_DETAIL_SIZE];
 
+    if (KVS_UNLIKELY(turn == TURN_LATER)) {
+        kvs_step_aside(r->req);
+    }
     if (KVS_UNLIKELY(turn == TURN_MISSED)) {
         problem_held(r->req, held_detail(r->svc, w, room));
         kvs_complete(r->svc->host, r->req);

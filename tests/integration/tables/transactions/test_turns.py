@@ -96,7 +96,8 @@ def test_a_release_may_overtake_its_reservation(server):
 
 @pytest.mark.parametrize("busy", ["a", "b"], ids=["at the home", "elsewhere"])
 def test_a_commit_can_fail_instead_of_waiting(server, send, busy):
-    commit = [CHECK, op("put", "a", "tea", json=1), op("put", "b", "tea", json=1)]
+    commit = [CHECK, op("check", "b", "tea", if_absent=True)]
+    commit += [op("put", table, "tea", json=1) for table in "ab"]
     headers = {"KVS-If-Busy": "fail", "Idempotency-Key": "once"}
     server.must("POST", reserving("holder"), [op("get", busy, "tea")])
     patient = send("POST", COMMIT + "?reservation=other", commit)
@@ -105,6 +106,18 @@ def test_a_commit_can_fail_instead_of_waiting(server, send, busy):
     server.must("POST", COMMIT + "?reservation=holder", [op("get", busy, "tea")])
     assert patient.answer().status == 200
     assert server.ask("POST", COMMIT, commit, headers)[0] == 412
+
+
+@pytest.mark.parametrize("table", ["a", "b"], ids=["at the home", "elsewhere"])
+@pytest.mark.parametrize("use", [dict(op="check", if_absent=True), dict(op="add", by=1)])
+def test_a_commit_waits_for_items_that_it_only_reads_or_adds_to(server, send, table, use):
+    """Otherwise its function would reserve them, too, and all would run one at a time."""
+    common, own = op("get", table, "common"), op("put", table, "own", json=1)
+    commit = [CHECK, op("check", table, "own", if_absent=True), own, common | use]
+    server.must("POST", reserving("holder"), [common])
+    waiting = send("POST", COMMIT, commit, "KVS-If-Busy: fail\r\n")
+    server.must("POST", COMMIT + "?reservation=holder", [common])
+    assert waiting.answer().status == 200
 
 
 def test_a_waiting_request_delays_no_other_connection(server, send):

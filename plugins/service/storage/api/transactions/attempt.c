@@ -166,6 +166,7 @@ void attempt_fail(struct coordinator *c)
         s->host->metric_add(s->host->ctx, s->metrics[METRIC_COLLISIONS], 1);
     }
     if (a->trouble == TROUBLE_COLLISION && is_wanted && ++c->collision_count < COLLISIONS_MAX) {
+        kvs_step_aside(c->route.req);
         plan_end(c);
         attempt_begin(c);
     } else if (a->trouble == TROUBLE_NO_ROOM && is_wanted && ++c->shortage_count < SHORTAGES_MAX) {

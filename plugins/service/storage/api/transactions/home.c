@@ -377,12 +377,23 @@ static void home_execute(struct coordinator *c, const struct table *t, struct pa
     }
 }
 
-/* T11: the commit of a function does not wait, since whoever is in its way will most likely change
- * what it has read. Its first check fails instead. That is remembered like any failure, so no
- * earlier attempt with the same key can commit afterwards. */
+static void collision_look(struct coordinator *c, struct partition *p)
+{
+    struct attempt *a = &c->attempt;
+
+    if (!partition_is_free(p, c->reservation, a->home_ops, a->home->count)) {
+        a->has_rival =
+            (uint32_t)partition_has_rival(p, c->reservation, a->home_ops, a->home->count);
+        trouble_note(c, TROUBLE_COLLISION);
+    }
+}
+
+/* T11: the commit of a function does not wait for a rival, which will most likely change what it
+ * has read. Its first check fails instead. That is remembered like any failure, so no earlier
+ * attempt with the same key can commit afterwards. */
 static void collision_judge(struct coordinator *c)
 {
-    if (c->attempt.trouble == TROUBLE_COLLISION && c->fails_if_busy) {
+    if (c->attempt.trouble == TROUBLE_COLLISION && c->attempt.has_rival && c->fails_if_busy) {
         c->attempt.failure =
             (struct failure){.result = WRITE_PRECONDITION, .version.epoch = EPOCH_UNKNOWN};
         trouble_note(c, TROUBLE_FAILURE);
@@ -425,9 +436,8 @@ void home_decide(struct coordinator *c)
     if (a->trouble == TROUBLE_NONE && a->party_count > 1 && !partition_attempt_is_open(p, a->id)) {
         trouble_note(c, TROUBLE_STALE);
     }
-    if (a->trouble == TROUBLE_NONE &&
-        !partition_is_free(p, c->reservation, a->home_ops, a->home->count)) {
-        trouble_note(c, TROUBLE_COLLISION);
+    if (a->trouble == TROUBLE_NONE) {
+        collision_look(c, p);
     }
     if (home_gives_up(c, p)) {
         return;
@@ -462,9 +472,7 @@ void home_begin(struct coordinator *c)
     if (p == NULL || recall(c, t, p)) {
         return;
     }
-    if (!partition_is_free(p, c->reservation, a->home_ops, a->home->count)) {
-        trouble_note(c, TROUBLE_COLLISION);
-    }
+    collision_look(c, p);
     if (home_gives_up(c, p)) {
         return;
     }

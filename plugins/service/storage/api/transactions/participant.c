@@ -153,6 +153,9 @@ static void execution_tell(struct step *st, const struct table *t, struct partit
         result_put(&st->reply, &x->arena, op,
                    tells_since ? position_members(&x->arena, &st->head.to, p, op) : NULL);
     }
+    if (rc == STEP_COLLIDED && partition_has_rival(p, st->head.reservation, st->ops, st->count)) {
+        kvs_buf_u8(&st->reply, 1);
+    }
     if (rc == STEP_FAILED) {
         failure = failure_of(s, t, x);
         failure_put(&st->reply, &failure);

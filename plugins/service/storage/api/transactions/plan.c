@@ -321,6 +321,7 @@ int party_answered(struct party *party, enum step_kind kind, int rc)
     } else if (reply < 0) {
         trouble_relay(c, &party->message.call, rc);
     } else {
+        c->attempt.has_rival |= reply == REPLY_NO && in.rest.len > 0;
         trouble_note(c, reply == REPLY_NO ? TROUBLE_COLLISION : TROUBLE_STALE);
     }
     if (in.failed && c->attempt.trouble == TROUBLE_NONE) {

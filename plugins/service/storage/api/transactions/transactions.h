@@ -40,7 +40,9 @@ extern const struct kvs_mem_tag transaction_memory;
  *   PREPARE  sized votes, a sized result for each operation, u64 floor
  *   READ     a sized result for each operation
  *   LOCATE   u32 leader epoch, u64 high watermark
- *   APPLY    for each vote, the version of its first record: u32 epoch, u64 offset */
+ *   APPLY    for each vote, the version of its first record: u32 epoch, u64 offset
+ *
+ * After REPLY_NO to a prepare, a byte follows if partition_has_rival. */
 enum step_kind {
     STEP_RESERVE = 1,
     STEP_PREPARE,
@@ -223,6 +225,7 @@ struct attempt {
     struct kvs_reservation memory;
     _Atomic uint64_t reserved_bytes;
     enum trouble trouble;
+    uint32_t has_rival;         /* of TROUBLE_COLLISION; see partition_has_rival */
     struct failure failure;     /* of TROUBLE_FAILURE */
     struct kvs_problem problem; /* these two are of TROUBLE_ERROR */
     const char *detail;

@@ -65,6 +65,9 @@ enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint6
 /* Whether a transaction with this reservation can use the items without passing anybody. */
 int partition_is_free(struct partition *p, uint64_t owner, const struct write_op *ops,
                       uint32_t count);
+/* T11: whether somebody is in its way at an item that it both checks and writes. */
+int partition_has_rival(struct partition *p, uint64_t owner, const struct write_op *ops,
+                        uint32_t count);
 /* Ends the reservations of this owner after keep_ms, which may be 0. With 0, its requests also stop
  * waiting. Also ends the open attempt or the read that has this id. */
 void partition_release(struct partition *p, uint64_t owner, uint64_t keep_ms);

@@ -11,8 +11,9 @@
  * that arrives goes first. */
 #include "holds/holders.h"
 
-#define QUEUE_MAX   2048u /* writers of one item; each one walks past the others */
-#define STANDING_MS 200u  /* a younger queue is always served in its order */
+#define QUEUE_MAX     2048u /* writers of one item; each one walks past the others */
+#define STANDING_MS   200u  /* a younger queue is always served in its order */
+#define RIVALS_SOUGHT 8u    /* at so many held items; each means a walk through the operations */
 /* A wait that is given up outweighs so many turns, and four of them change the order. */
 #define GIVEN_UP_WEIGHT 8u
 #define IMPATIENT       (4u * GIVEN_UP_WEIGHT)
@@ -99,6 +100,36 @@ int partition_is_free(struct partition *p, uint64_t owner, const struct write_op
         }
     }
     return 1;
+}
+
+static int has_check(const struct write_op *ops, uint32_t count, uint64_t word)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (ops[i].kind == WRITE_CHECK && (hold_of(&ops[i]) | HOLD_WRITES) == word) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+int partition_has_rival(struct partition *p, uint64_t owner, const struct write_op *ops,
+                        uint32_t count)
+{
+    const struct wish w = {owner, UINT64_MAX, 0};
+    uint32_t held_count = 0;
+
+    for (uint32_t i = 0; p->holds != NULL && i < count && held_count < RIVALS_SOUGHT; i++) {
+        uint64_t word = hold_of(&ops[i]);
+
+        if ((word & HOLD_WRITES) == 0 || obstacle_at(p, &w, word) == NULL) {
+            continue;
+        }
+        if (has_check(ops, count, word)) {
+            return 1;
+        }
+        held_count++;
+    }
+    return 0;
 }
 
 /* Those of former leaders count, however late this replica has got them. */
