@@ -45,7 +45,7 @@ class Types:
             return chance.randrange(-(10**30), 10**30) >> chance.randrange(99)
 
         def later():
-            return timedelta(microseconds=chance.choice([0, 1000, 1234567]))
+            return timedelta(microseconds=chance.choice([0, 1000, 1234000]))
 
         return chance.choice(
             [
@@ -226,6 +226,19 @@ class Puts(WithTable):
         for table in self.typed(Job), self.plain:
             table.put("k", job)
             self.assertEqual(self.typed(Job).get("k").value.id, job.id)
+
+    def test_times_sort_within_a_millisecond(self):
+        later, hour = NOON + timedelta(microseconds=500), timedelta(hours=1)
+        for table in self.plain, self.typed(dict[str, datetime]):
+            table.put("k", {"at": later})
+            self.assertEqual(table.count("at", start=NOON - hour, end=NOON), 0)
+            self.assertEqual(table.count("at", start=NOON, end=NOON + hour), 1)
+            self.assertEqual(table.count(where=kvs.where("@.at >= {}", NOON)), 1)
+            table.patch("k", {"at": kvs.maximum(NOON), "b": kvs.minimum(later)})
+            self.assertEqual(set(self.stored().values()), {"2027-01-05T12:00:00.000Z"})
+        self.typed(set[datetime]).put("k", {later})
+        exact = Annotated[datetime, pydantic.PlainSerializer(datetime.isoformat)]
+        self.round_trip(list[exact], [later])
 
     def test_a_typed_dict_with_postponed_annotations(self):
         class User(TypedDict):

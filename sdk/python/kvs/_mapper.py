@@ -12,7 +12,7 @@ import json
 import reprlib
 from datetime import datetime
 from decimal import Decimal
-from typing import Any, Collection, Dict, Mapping, Optional, Tuple
+from typing import AbstractSet, Any, Collection, Dict, Mapping, Optional, Tuple
 
 import pydantic
 import pydantic_core
@@ -196,7 +196,7 @@ def _difference(value: Any, read: Any, place: str) -> Optional[str]:
     by field, because their own equality may ignore fields, or know only identity."""
     parts, read_parts = _parts_of(value), _parts_of(read)
     if parts is None or read_parts is None:
-        if value == read and isinstance(value, bool) == isinstance(read, bool):
+        if _is_equal(value, read):
             return None
     elif parts[0] == read_parts[0] and parts[1].keys() == read_parts[1].keys():
         is_record = isinstance(parts[0], type)
@@ -210,6 +210,22 @@ def _difference(value: Any, read: Any, place: str) -> Optional[str]:
         f"{reprlib.repr(read)}. Change the value, or declare a type that tells the two "
         "apart"
     )
+
+
+def _is_equal(value: Any, read: Any) -> bool:
+    """Times are stored to the millisecond, also within the elements of a set."""
+    if value == read:
+        return isinstance(value, bool) == isinstance(read, bool)
+    if isinstance(value, datetime) and isinstance(read, datetime):
+        is_aware = None not in (value.utcoffset(), read.utcoffset())
+        return is_aware and time_text(value) == time_text(read)
+    if isinstance(value, AbstractSet) and isinstance(read, AbstractSet):
+        others = read - value
+        return len(value) == len(read) and all(
+            any(_difference(element, other, "") is None for other in others)
+            for element in value - read
+        )
+    return False
 
 
 def _parts_of(value: Any) -> Optional[Tuple[Any, Mapping[Any, Any]]]:

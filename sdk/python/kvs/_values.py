@@ -59,13 +59,13 @@ class Operator:
 
 
 def time_text(time: datetime) -> str:
-    """Returns text that sorts by time, in the form in which servers store NOW."""
+    """Returns text that sorts by time, in the form in which servers store NOW. More
+    digits would sort wrongly beside that form, because Z comes after every digit."""
     if time.utcoffset() is None:
         raise InvalidRequest(
             f"{time!r} has no time zone: use, for example, datetime.now(timezone.utc)"
         )
-    digits = "microseconds" if time.microsecond % 1000 else "milliseconds"
-    return time.astimezone(timezone.utc).isoformat(timespec=digits)[:-6] + "Z"
+    return time.astimezone(timezone.utc).isoformat(timespec="milliseconds")[:-6] + "Z"
 
 
 def load_mapper(model: Any) -> Mapper:
