@@ -307,6 +307,64 @@ class Patches(WithTable):
         self.orders.patch("k", {"settings": Settings()})
         self.assertEqual(self.stored()["settings"].keys(), {"font", "theme", "size"})
 
+    def test_a_record_in_a_union_keeps_other_members(self):
+        self.plain.put("k", {"payment": {"cents": 1, "digits": "1", "by": "ann"}})
+        for payment in Card(2, "2"), Cash(3):
+            self.orders.patch("k", {"payment": payment})
+            self.assertEqual(self.stored()["payment"], vars(payment) | {"by": "ann"})
+        for old in {}, {"payment": None}:
+            self.plain.put("k", old)
+            self.orders.patch("k", {"payment": Cash(3)})
+            self.assertEqual(self.stored(), {"payment": {"cents": 3}})
+
+    def test_the_members_of_a_union_are_checked(self):
+        self.orders.put("k", Order(payment=Card(1, "1")))
+        for wrong in {"cents": "x"}, {"digits": 5}:
+            self.assertRaises(kvs.WrongType, self.orders.patch, "k", {"payment": wrong})
+        self.orders.patch("k", {"payment": {"cents": kvs.increment(), "digits": None}})
+        self.assertEqual(self.orders.get("k").value.payment, Cash(2))
+
+    def test_a_key_has_the_same_name_as_in_a_put(self):
+        east = NOON.astimezone(timezone(timedelta(hours=1)))
+        for key, same in (
+            (NOON, east),
+            (east, NOON),
+            (LONG, LONG),
+            (Color.TWO.name,) * 2,
+        ):
+            table = self.typed(dict[type(key), int])
+            table.put("k", {key: 5})
+            table.patch("k", {same: kvs.increment()})
+            self.assertEqual(table.get("k").value, {key: 6})
+
+    def test_a_member_under_another_name_is_not_passed_over(self):
+        class Named(pydantic.BaseModel, populate_by_name=True):
+            n: int = pydantic.Field(0, alias="N")
+
+        class Renamed(pydantic.BaseModel):
+            n: int = pydantic.Field(0, validation_alias=pydantic.AliasChoices("m", "n"))
+
+        for kind, usual, other in (Named, "N", "n"), (Renamed, "n", "m"):
+            table = self.typed(kind)
+            self.plain.put("k", {other: 5})
+            with self.assertRaisesRegex(kvs.PatchFailed, f"/{other}"):
+                table.patch("k", {"n": kvs.increment()})
+            table.update("k", lambda item: kind(n=item.value.n + 1))
+            self.assertEqual(self.stored(), {other: 6})
+            table.put("k", kind(n=5))
+            table.patch("k", {"n": kvs.increment()})
+            self.assertEqual(self.stored(), {usual: 6})
+
+    def test_each_field_is_stored_under_a_name_that_is_read(self):
+        class Mixed(pydantic.BaseModel):
+            id: str = pydantic.Field(alias="_id")
+            n: Decimal = pydantic.Field(serialization_alias="N")
+            m: int = pydantic.Field(validation_alias="M")
+
+        self.round_trip(Mixed, Mixed(_id="a", n=LONG, M=1))
+        self.typed(Mixed).patch("k", {"id": "b", "m": kvs.increment()})
+        self.assertEqual(self.stored(), {"_id": "b", "n": LONG, "M": 2})
+
     def test_a_copy_of_an_operator_is_an_operator(self):
         patch = {"at": kvs.NOW, "since": kvs.if_missing(kvs.NOW), "n": kvs.increment(0)}
         for copied in copy.deepcopy(patch), pickle.loads(pickle.dumps(patch)):
@@ -367,6 +425,38 @@ class Updates(WithTable):
         self.assertEqual([line["for"] for line in self.stored()["lines"]], ["b", "c"])
         with self.assertRaisesRegex(kvs.WrongType, "look alike"):
             self.change(lambda order: setattr(order, "lines", [Line("ring")]))
+
+    def test_other_members_stay_with_their_elements_if_the_type_sorts(self):
+        def more(item):
+            for line in item.value:
+                line.count += 10
+            return item.value
+
+        def by_count(lines):
+            return sorted(lines, key=lambda line: line.count)
+
+        table = self.typed(Annotated[list[Line], pydantic.AfterValidator(by_count)])
+        ann, bob = {"sku": "a", "count": 2, "by": "ann"}, {"sku": "b", "by": "bob"}
+        self.plain.put("k", [ann, bob])
+        table.update("k", more)
+        self.assertEqual(self.stored(), [bob | {"count": 11}, ann | {"count": 12}])
+        self.plain.put("k", [ann, bob | {"sku": "a"}])
+        self.assertRaisesRegex(kvs.WrongType, "reorders", table.update, "k", more)
+
+    def test_an_element_leaves_a_set(self):
+        tag = dataclasses.make_dataclass("Tag", [("name", str)], frozen=True)
+        tags = {name: {"name": name, "by": name} for name in "abcdef"}
+        for name in tags:
+            self.plain.put("k", list(tags.values()))
+            self.typed(set[tag]).update("k", lambda item: item.value - {tag(name)})
+            rest = [one for one in tags.values() if one["name"] != name]
+            self.assertCountEqual(self.stored(), rest)
+
+    def test_a_new_record_gets_nothing_from_one_that_has_moved(self):
+        table = self.typed(dict[str, Line])
+        self.plain.put("k", {"a": {"sku": "ring", "for": "ann"}})
+        with self.assertRaisesRegex(kvs.WrongType, "moved"):
+            table.update("k", lambda item: {"a": Line("mug"), "b": item.value["a"]})
 
     def test_only_the_changed_member_differs(self):
         old = {"mail": LONG, "roles": ["z", "a", "m"], "payment": {"cents": 1, "x": 2}}

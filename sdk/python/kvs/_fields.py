@@ -5,12 +5,13 @@ from __future__ import annotations
 
 from datetime import datetime, timezone
 from decimal import Decimal
-from typing import Any, Dict, List, Optional, Tuple
+from typing import Any, Dict, List, Optional, Set, Tuple
 
 from ._errors import WrongType
 from ._mapper import Mapper
+from ._merge import Members
 from ._patches import Field
-from ._schema import Schema
+from ._schema import Schema, fields_of, names_of, paths_of
 from ._values import time_text
 
 _WRAPPERS = (
@@ -21,6 +22,7 @@ _WRAPPERS = (
     "function-wrap",
 )
 _LISTS = ("list", "set", "frozenset")
+_UNIONS = ("union", "tagged-union")
 
 
 class TypedField(Field):
@@ -32,7 +34,7 @@ class TypedField(Field):
         self._is_optional = is_optional
         self._wrappers: Dict[str, Schema] = {}
         self._config: Dict[str, Any] = {}
-        self._needs_object = False
+        self._needs_object = self._has_serializer = False
         self.schema = self._unwrap(mapper.schema)
 
     def _unwrap(self, schema: Schema) -> Schema:
@@ -41,6 +43,7 @@ class TypedField(Field):
         self._needs_object |= schema.get("serialization", {}).get(
             "is_field_serializer", False
         )
+        self._has_serializer |= "function" in schema.get("serialization", {})
         if kind == "definition-ref":
             return self._unwrap(self._mapper.definitions[schema["schema_ref"]])
         if kind == "json-or-python":
@@ -53,42 +56,92 @@ class TypedField(Field):
     def _part(self, schema: Optional[Schema], place: str, is_optional: bool) -> Field:
         if schema is None or schema["type"] == "any":
             return Field()
-        return TypedField(self._mapper.part(schema, self._config), place, is_optional)
+        return TypedField(self._mapper.part([schema], self._config), place, is_optional)
 
-    def _fields(self) -> Optional[Dict[str, Schema]]:
-        fields = self.schema.get("fields")
-        return {f["name"]: f for f in fields} if isinstance(fields, list) else fields
+    def _choices(self) -> List[TypedField]:
+        """Returns the members of a union, or else the field itself."""
+        if self.schema["type"] not in _UNIONS:
+            return [self]
+        given = self.schema["choices"]
+        found = []
+        for one in given.values() if isinstance(given, dict) else given:
+            schema = one[0] if isinstance(one, tuple) else one  # it may have a label
+            mapper = self._mapper.part([schema], self._config)
+            found += TypedField(mapper, self._place)._choices()
+        return found
 
-    @property
-    def is_record(self) -> bool:
-        return self._fields() is not None
+    def _names(self) -> Set[str]:
+        return {
+            name
+            for own, field in fields_of(self.schema).items()
+            for name in names_of(own, field, self._config).accepted
+        }
+
+    def _extra(self) -> Any:
+        return self.schema.get("extra_behavior") or self._config.get(
+            "extra_fields_behavior"
+        )
+
+    def leftovers(self, record: Members) -> Optional[List[str]]:
+        choices = self._choices()
+        if any(one.schema["type"] in ("any", "dict") for one in choices):
+            return None
+        records = [one for one in choices if "fields" in one.schema]
+        if not any(
+            one._extra() == "allow"
+            or (one._extra() != "forbid" and record.keys() <= one._names())
+            for one in records
+        ):
+            return None
+        return sorted({n for one in records for n in one._names()} - record.keys())
 
     def member(self, name: Any) -> Tuple[Any, Field]:
-        if self.schema["type"] in ("any", "union", "tagged-union"):
-            return name, Field()
-        if self.schema["type"] == "dict":
+        kind, choices = self.schema["type"], self._choices()
+        if kind == "dict":
             place = f"{self._place}[{name!r}]"
             values = self._part(self.schema.get("values_schema"), place, True)
             return self._key(name, place), values
-        fields = self._fields()
-        if fields is None:
-            raise WrongType(f"{self._place} has no members")
-        for own, field in fields.items():
-            alias = field.get("serialization_alias") if self._mapper.by_alias else None
-            if name in (own, alias or own):
-                is_optional = not field.get("required", True)
-                place = f"{self._place}.{own}"
-                return alias or own, self._part(field["schema"], place, is_optional)
-        if self._config.get("extra_fields_behavior") == "allow":
+        if any(one.schema["type"] in ("any", "dict") for one in choices):
             return name, Field()
-        names = ", ".join(fields)
+        if found := [member for one in choices if (member := one._declared(name))]:
+            return self._any_of(found) if kind in _UNIONS else found[0]
+        if kind in _UNIONS or self._config.get("extra_fields_behavior") == "allow":
+            return name, Field()
+        if "fields" not in self.schema:
+            raise WrongType(f"{self._place} has no members")
+        names = ", ".join(fields_of(self.schema))
         raise WrongType(f"{self._place} has no field {name!r}. Its fields: {names}")
+
+    def _declared(self, name: Any) -> Optional[Tuple[str, TypedField]]:
+        fields = fields_of(self.schema)
+        for own in sorted(fields, key=lambda own: own != name):
+            stored, accepted = names_of(own, fields[own], self._config)
+            if name not in (own, *accepted):
+                continue
+            place = f"{self._place}.{own}"
+            if len(accepted) < len(paths_of(own, fields[own], self._config)):
+                raise WrongType(f"{place} has an AliasPath: use update")
+            mapper = self._mapper.part([fields[own]["schema"]], self._config)
+            field = TypedField(mapper, place, not fields[own].get("required", True))
+            field.other_names = [other for other in accepted if other != stored]
+            return stored, field
+        return None
+
+    def _any_of(self, found: List[Tuple[str, TypedField]]) -> Tuple[str, Field]:
+        """A member of a union's records. It can be removed, to switch between them."""
+        name, first = found[0]
+        if any((n, f.other_names) != (name, first.other_names) for n, f in found):
+            raise WrongType(f"the aliases of {first._place} differ: use update")
+        schemas = [field._mapper.schema for _, field in found]
+        field = TypedField(first._mapper.part(schemas), first._place, True)
+        field.other_names = first.other_names
+        return name, field
 
     def _key(self, name: Any, place: str) -> Any:
         if "keys_schema" not in self.schema:
             return name
-        keys = self._mapper.part(self.schema["keys_schema"], self._config)
-        return keys.write(name, place)
+        keys = self._mapper.part([self.schema["keys_schema"]], self._config)
+        return keys.key(name, place)
 
     def default(self) -> Any:
         schema = self._wrappers.get("default", {})
@@ -107,6 +160,8 @@ class TypedField(Field):
         raise WrongType(f"{self._place} is required, so None cannot remove it")
 
     def value(self, value: Any) -> Any:
+        if self.schema["type"] == "any" and self._wrappers.keys() <= {"default"}:
+            return value
         if self._needs_object:
             raise WrongType(
                 f"the serializer of {self._place} needs the whole object: use update"
@@ -123,6 +178,8 @@ class TypedField(Field):
         """The limits of the field do not apply to what is added to it."""
         classes = {"int": int, "float": (int, float), "decimal": (int, Decimal)}
         kind = self.schema["type"]
+        if self._has_serializer:
+            raise WrongType(f"{self._place} has a serializer of its own: use update")
         if kind in ("any", "union"):
             return amount
         if kind not in classes or not isinstance(amount, classes[kind]):  # type: ignore

@@ -10,9 +10,9 @@ import dataclasses
 import functools
 import json
 import reprlib
-from datetime import datetime
+from datetime import datetime, timezone
 from decimal import Decimal
-from typing import AbstractSet, Any, Collection, Dict, Mapping, Optional, Tuple
+from typing import AbstractSet, Any, Collection, Dict, List, Mapping, Optional, Tuple
 
 import pydantic
 import pydantic_core
@@ -20,7 +20,7 @@ from pydantic_core import core_schema
 
 from ._errors import WrongType
 from ._merge import Elements, Members
-from ._schema import Schema, nodes_of, schema_of
+from ._schema import Names, Schema, fields_of, names_of, nodes_of, schema_of
 from ._values import Operator, PatchStep, refuse_operators, time_text, to_json
 
 
@@ -50,14 +50,26 @@ def _mapper_of(kind: Any, text: str) -> Mapper:
     schema = schema_of(kind)
     name = kind.__name__ if isinstance(kind, type) else text
     definitions = schema.get("definitions", [])
-    # An alias that serves only one direction would store what cannot be read.
-    by_alias = all(
-        node.get("serialization_alias") == node.get("validation_alias")
-        for node in nodes_of(schema)
-        if isinstance(node.get("validation_alias", ""), str)
-    )
     root = schema["schema"] if definitions else schema
-    return Mapper(name, root, {one["ref"]: one for one in definitions}, by_alias)
+    aliases = {
+        node["cls"]: _aliases_of(node)
+        for node in nodes_of(schema)
+        if node["type"] in _CLASSES
+    }
+    return Mapper(name, root, {one["ref"]: one for one in definitions}, aliases)
+
+
+def _aliases_of(record: Schema) -> Dict[str, Tuple[str, Names]]:
+    """Returns the fields that have aliases, by the name that pydantic writes."""
+    schema = record["schema"]
+    while "fields" not in schema and "schema" in schema:
+        schema = schema["schema"]
+    config = record.get("config", {})
+    return {
+        field.get("serialization_alias", own): (own, names_of(own, field, config))
+        for own, field in fields_of(schema).items()
+        if "serialization_alias" in field or "validation_alias" in field
+    }
 
 
 class Mapper:
@@ -68,30 +80,28 @@ class Mapper:
         name: str,
         schema: Schema,
         definitions: Dict[str, Schema],
-        by_alias: bool,
+        aliases: Dict[type, Dict[str, Tuple[str, Names]]],
         config: Any = None,
     ) -> None:
         self.name = name
         self.schema = schema
         self.definitions = definitions
-        self.by_alias = by_alias
+        self._aliases = aliases
         self._config = config
-        self._parts: Dict[int, Mapper] = {}
+        self._parts: Dict[Tuple[int, ...], Mapper] = {}
         whole = core_schema.definitions_schema(schema, list(definitions.values()))
         self._validator = pydantic_core.SchemaValidator(whole, config)
         self._serializer = pydantic_core.SchemaSerializer(whole, config)
-        # Not strict, because a strict model accepts no text for a time.
-        self._how = {"strict": False}
-        if not by_alias and pydantic.version.version_short() != "2.10":
-            self._how["by_name"] = True
 
-    def part(self, schema: Schema, config: Any = None) -> Mapper:
-        """Returns the mapper for a schema that this one contains."""
-        if id(schema) not in self._parts:
-            self._parts[id(schema)] = Mapper(
-                "", schema, self.definitions, self.by_alias, config or self._config
+    def part(self, choices: List[Schema], config: Any = None) -> Mapper:
+        """Returns the mapper for a schema that this one contains, or for a union."""
+        key = tuple(map(id, choices))
+        if key not in self._parts:
+            schema = {"type": "union", "choices": choices} if key[1:] else choices[0]
+            self._parts[key] = Mapper(
+                "", schema, self.definitions, self._aliases, config or self._config
             )
-        return self._parts[id(schema)]
+        return self._parts[key]
 
     def parse(self, text: Any, place: str) -> Any:
         """Returns the object for JSON, or raises WrongType."""
@@ -99,25 +109,33 @@ class Mapper:
 
     def read(self, decoded: Any, place: str) -> Any:
         try:
-            return self._validator.validate_python(decoded, **self._how)
+            # Not strict, because a strict model accepts no text for a time.
+            return self._validator.validate_python(decoded, strict=False)
         except pydantic.ValidationError as error:
             raise WrongType(_describe(error.errors()[0], place)) from error
 
     def dump(self, value: Any, place: str) -> Any:
         """Returns the plain value, whose containers know their objects."""
+        return self._refine(value, self._serialize(value, place))
+
+    def key(self, key: Any, place: str) -> Any:
+        """Like `write`, for the key of a dict."""
+        self.write(key, place)
+        return _refine_key(key, self._serialize(key, place))
+
+    def _serialize(self, value: Any, place: str) -> Any:
         if isinstance(value, Operator):
             to_json(value)  # refuses it
         try:
-            plain = self._serializer.to_python(
+            return self._serializer.to_python(
                 value,
                 mode="json",
-                by_alias=self.by_alias,
+                by_alias=True,
                 round_trip=True,
                 warnings=False,  # `write` finds all that they would report
             )
         except (ValueError, TypeError) as error:
             raise WrongType(f"{place} cannot be stored: {error}") from error
-        return _refine(value, plain)
 
     def write(self, value: Any, place: str) -> Any:
         """Like `dump`, but raises WrongType unless the value reads back equal."""
@@ -131,6 +149,43 @@ class Mapper:
     def check(self, text: str, value: Any, place: str) -> None:
         if difference := _difference(value, self.parse(text, place), place):
             raise WrongType(difference)
+
+    def _refine(self, value: Any, plain: Any) -> Any:
+        """Corrects the JSON of pydantic, which has text for a Decimal, and times in a
+        form that does not sort. Indexes, filters and operators could use neither."""
+        if isinstance(value, pydantic.RootModel):
+            return self._refine(value.root, plain)
+        if isinstance(value, PatchStep):
+            refuse_operators(value)
+        if isinstance(plain, dict) and isinstance(value, Mapping):
+            return self._refine_mapping(value, plain)
+        if isinstance(plain, dict):
+            return self._refine_record(value, plain)
+        if isinstance(plain, list):
+            is_alike = isinstance(value, Collection) and len(value) == len(plain)
+            elements = value if is_alike else [None] * len(plain)
+            return Elements(value, map(self._refine, elements, plain))
+        if isinstance(value, Decimal) and value.is_finite() and plain == str(value):
+            return value
+        return time_text(value) if _is_usual_time(value, plain) else plain
+
+    def _refine_mapping(self, value: Mapping[Any, Any], plain: Dict[str, Any]) -> Any:
+        is_renamed = len(value) == len(plain) and not plain.keys() <= value.keys()
+        members = Members(value)
+        for key, name in zip(value if is_renamed else plain, plain):
+            members[_refine_key(key, name)] = self._refine(value.get(key), plain[name])
+        return members
+
+    def _refine_record(self, value: Any, plain: Dict[str, Any]) -> Any:
+        fields, aliases = _fields_of(value) or {}, self._aliases.get(type(value), {})
+        members = Members(value)
+        for name, part in plain.items():
+            own = name
+            if name in aliases:
+                own, (name, accepted) = aliases[name]
+                members.accepted[name] = accepted
+            members[name] = self._refine(fields.get(own), part)
+        return members
 
 
 _CLASSES = ("dataclass", "model")
@@ -148,39 +203,18 @@ def _describe(error: Any, place: str) -> str:
     return f"{place} cannot be {reprlib.repr(error['input'])}: {reason}"
 
 
-def _refine(value: Any, plain: Any) -> Any:
-    """Corrects the JSON of pydantic, which has text for a Decimal, and times in a form
-    that does not sort. Indexes, filters and operators could use neither."""
-    if isinstance(value, pydantic.RootModel):
-        return _refine(value.root, plain)
-    if isinstance(value, PatchStep):
-        refuse_operators(value)
-    if isinstance(plain, dict):
-        members = _members_of(value, plain)
-        return Members(value, {n: _refine(members.get(n), p) for n, p in plain.items()})
-    if isinstance(plain, list):
-        is_alike = isinstance(value, Collection) and len(value) == len(plain)
-        elements = value if is_alike else [None] * len(plain)
-        return Elements(value, map(_refine, elements, plain))
-    if isinstance(value, Decimal) and value.is_finite() and plain == str(value):
-        return value
-    if isinstance(value, datetime) and value.utcoffset() is not None:
-        is_usual = plain == pydantic_core.to_jsonable_python(value)
-        return time_text(value) if is_usual else plain
+def _is_usual_time(value: Any, plain: Any) -> bool:
+    """Whether it is a time with a zone, and has no serializer of its own."""
+    if not isinstance(value, datetime) or value.utcoffset() is None:
+        return False
+    return bool(plain == pydantic_core.to_jsonable_python(value))
+
+
+def _refine_key(key: Any, plain: Any) -> Any:
+    """Equal times must be the same member, whatever their zones."""
+    if _is_usual_time(key, plain):
+        return pydantic_core.to_jsonable_python(key.astimezone(timezone.utc))
     return plain
-
-
-def _members_of(value: Any, plain: Dict[str, Any]) -> Mapping[str, Any]:
-    """Returns the parts of an object by the names that they have in JSON."""
-    if isinstance(value, Mapping):
-        if plain.keys() <= value.keys():
-            return value
-        return dict(zip(plain, value.values())) if len(value) == len(plain) else {}
-    members = _fields_of(value) or {}
-    for name, field in getattr(type(value), "__pydantic_fields__", {}).items():
-        if field.serialization_alias in plain:
-            members[field.serialization_alias] = getattr(value, name, None)
-    return members
 
 
 def _fields_of(value: Any) -> Optional[Dict[str, Any]]:

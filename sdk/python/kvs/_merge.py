@@ -8,20 +8,24 @@ sdk/client/protocol.md."""
 
 from __future__ import annotations
 
+import itertools
 from collections import Counter, defaultdict
 from decimal import Decimal
 from typing import Any, Dict, Iterable, Iterator, List, Optional, Set
 
 from ._errors import WrongType
+from ._pairing import pair
 from ._values import to_json
 
 
 class Members(Dict[str, Any]):
-    """An object of JSON that knows from which object of the program it was made."""
+    """An object of JSON that knows from which object of the program it was made.
+    `accepted` has the names under which a member with aliases may be stored."""
 
-    def __init__(self, source: Any, members: Dict[str, Any]) -> None:
-        super().__init__(members)
+    def __init__(self, source: Any) -> None:
+        super().__init__()
         self.source = source
+        self.accepted: Dict[str, List[str]] = {}
 
 
 class Elements(List[Any]):
@@ -35,8 +39,10 @@ class Elements(List[Any]):
 class _Origin:
     """A part of the base, with the stored part that it stands for.
 
-    parts  by name, or by place in the base
-    hides  the stored part has members or digits that the base lacks
+    parts       by name, or by place in the base
+    names       the stored name of each member of the base that is stored
+    hides       the stored part has members or digits that the base lacks
+    is_unclear  it is a list, and they cannot be assigned to the elements of the base
     """
 
     def __init__(self, stored: Any, base: Any) -> None:
@@ -44,32 +50,36 @@ class _Origin:
         self.base = base
         self.text = to_json(base)
         self.parts: Dict[Any, _Origin] = {}
-        self.hides = False
+        self.names: Dict[str, str] = {}
+        self.hides = self.is_unclear = False
         if isinstance(stored, dict) and isinstance(base, dict):
-            self.parts = {n: _Origin(stored[n], base[n]) for n in base if n in stored}
-            self.hides = any(stored[n] is not None for n in stored if n not in base)
+            self._pair_members()
         elif isinstance(stored, list) and isinstance(base, list):
-            self.parts = _pair(stored, base)
+            self._pair_elements()
         elif isinstance(stored, Decimal) and isinstance(base, float):
             self.hides = stored != Decimal(repr(base))
         self.hides |= any(part.hides for part in self.parts.values())
 
+    def _pair_members(self) -> None:
+        stored, accepted = self.stored, getattr(self.base, "accepted", {})
+        for name, member in self.base.items():
+            if found := [n for n in accepted.get(name, [name]) if n in stored]:
+                self.names[name] = found[0]
+                self.parts[name] = _Origin(stored[found[0]], member)
+        others = stored.keys() - self.names.values()
+        self.hides = any(stored[name] is not None for name in others)
 
-def _pair(stored: List[Any], base: List[Any]) -> Dict[int, _Origin]:
-    """A set may have another order than its array, so equal elements go first."""
-    texts, wanted = list(map(to_json, stored)), list(map(to_json, base))
-    pairs = {
-        at: at for at, text in enumerate(wanted[: len(texts)]) if text == texts[at]
-    }
-    places = defaultdict(list)
-    for at in sorted(set(range(len(stored))) - pairs.keys(), reverse=True):
-        places[texts[at]].append(at)
-    for at, text in enumerate(wanted):
-        if at not in pairs and places[text]:
-            pairs[at] = places[text].pop()
-    unpaired = [at for at in range(len(base)) if at not in pairs]
-    pairs.update(zip(unpaired, sorted(set(range(len(stored))) - set(pairs.values()))))
-    return {at: _Origin(stored[pairs[at]], base[at]) for at in sorted(pairs)}
+    def _pair_elements(self) -> None:
+        """Elements that hide nothing need no certain partner."""
+        pairs, olds, reads = pair(self.stored, self.base)
+        parts = {at: _Origin(self.stored[old], self.base[at]) for at, old in pairs}
+        for at, old in zip(itertools.cycle(reads), olds):
+            guess = _Origin(self.stored[old], self.base[at])
+            self.is_unclear |= guess.hides
+            parts.setdefault(at, guess)
+        self.hides = self.is_unclear
+        if not self.is_unclear:
+            self.parts = dict(sorted(parts.items()))
 
 
 def _origins(origin: _Origin) -> Iterator[_Origin]:
@@ -132,6 +142,8 @@ class _Merge:
 
     def value(self, new: Any, here: Optional[_Origin]) -> Any:
         origin = self._by_source.get(_source_of(new), here)
+        if here is not None and here.hides and self._has_left(here, new):
+            raise _unsure("a record was moved, and a new one has taken its place")
         is_container = isinstance(new, (dict, list))
         if origin is not None and not (is_container and self._with_defaults):
             if origin.text == to_json(new) and _is_same_kind(origin, new):
@@ -150,17 +162,29 @@ class _Merge:
             return self._elements(new, origin or _Origin([], []))
         return new
 
+    def _has_left(self, here: _Origin, new: Any) -> bool:
+        """Whether `new` may be either a changed copy of a moved record, or another."""
+        is_new = isinstance(new, dict) and _source_of(new) not in self._by_source
+        has_moved = _source_of(here.base) in self._by_source
+        return is_new and has_moved and _is_same_kind(here, new)
+
     def _members(self, new: Dict[str, Any], origin: _Origin) -> Dict[str, Any]:
-        stored, base = origin.stored, origin.base
-        merged = {n: part for n, part in stored.items() if n in new or n not in base}
+        base, names = origin.base, origin.names
+        removed = {names[name] for name in names if name not in new}
+        merged = {n: part for n, part in origin.stored.items() if n not in removed}
         for name, member in new.items():
-            is_default = name in base and name not in stored and not self._with_defaults
+            is_default = name in base and name not in names and not self._with_defaults
             if not is_default or to_json(base[name]) != to_json(member):
-                merged[name] = self.value(member, origin.parts.get(name))
+                part = self.value(member, origin.parts.get(name))
+                merged[names.get(name, name)] = part
         return merged
 
     def _elements(self, new: List[Any], origin: _Origin) -> List[Any]:
         """An element is the same object as an old one, or else equal to one."""
+        if origin.is_unclear and new:
+            if to_json(new) == origin.text:
+                return list(origin.stored)
+            raise _unsure("the type reorders or changes the elements of a list")
         free = defaultdict(list)
         for part in reversed(origin.parts.values()):
             if _source_of(part.base) not in self._by_source:

@@ -109,9 +109,12 @@ def without(*elements: Any) -> Operator:
 class Field:
     """What a patch may do to a member. Without a type, it may do anything."""
 
-    @property
-    def is_record(self) -> bool:
-        return False
+    other_names: Sequence[str] = ()  # under which the program would read it, too
+
+    def leftovers(self, record: Members) -> Optional[List[str]]:
+        """Returns the declared members that must go if this record is stored here.
+        None: it replaces the whole object."""
+        return None
 
     def member(self, name: Any) -> Tuple[Any, Field]:
         """Returns the name under which a part is stored, and its field."""
@@ -184,6 +187,8 @@ class _Parts:
         for given, value in merge.items():
             name, field = owner.member(given)
             path, count = _pointer(parent, name), len(self.steps)
+            for other in field.other_names:
+                self._refuse_if_stored(_pointer(parent, other))
             if isinstance(value, Operator):
                 self._add_operator(value, field, path)
             elif isinstance(value, Mapping) and not isinstance(value, PatchStep):
@@ -201,11 +206,23 @@ class _Parts:
 
     def _assign(self, stored: Any, field: Field, path: str) -> None:
         """Sets the fields of a record one by one, so that other members stay."""
-        if not field.is_record or not stored:
+        leftovers = field.leftovers(stored) if isinstance(stored, Members) else None
+        if leftovers is None:
             self.steps.append({"op": "set", "path": path, "value": stored})
             return
+        removal = dict.fromkeys(leftovers)
+        self.steps.append({"op": "merge", "path": path, "value": removal})
         for name, member in stored.items():
             self._assign(member, field.member(name)[1], _pointer(path, name))
+
+    def _refuse_if_stored(self, path: str) -> None:
+        """These steps change nothing, but fail if the member exists."""
+        mark = "missing, because a patch cannot follow this alias: use update"
+        self.defaults += [
+            {"op": "default", "path": path, "value": mark},
+            {"op": "test", "path": path, "value": mark},
+            {"op": "remove", "path": path},
+        ]
 
     def _add_default(self, field: Field, path: str) -> None:
         if (default := field.default()) is not None:

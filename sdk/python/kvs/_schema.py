@@ -12,7 +12,7 @@ import functools
 import sys
 import typing
 from decimal import Decimal
-from typing import Any, Callable, Dict, Iterator, Set, Tuple
+from typing import Any, Callable, Dict, Iterator, List, NamedTuple, Set, Tuple
 
 import pydantic.dataclasses
 import typing_extensions
@@ -53,6 +53,37 @@ def nodes_of(schema: Schema) -> Iterator[Schema]:
         yield from nodes_of(part)
 
 
+def fields_of(schema: Schema) -> Dict[str, Schema]:
+    fields = schema.get("fields", {})
+    return {f["name"]: f for f in fields} if isinstance(fields, list) else dict(fields)
+
+
+def paths_of(own: str, field: Schema, config: Dict[str, Any]) -> List[List[Any]]:
+    """Returns the places at which pydantic looks for a field, in its order."""
+    alias = field.get("validation_alias", own)
+    if isinstance(alias, str):
+        alias = [alias]
+    paths = list(alias) if isinstance(alias[0], list) else [alias]
+    if config.get("validate_by_alias") is False:
+        return [[own]]
+    by_name = config.get("validate_by_name") or config.get("populate_by_name")
+    return paths + [[own]] if by_name and [own] not in paths else paths
+
+
+class Names(NamedTuple):
+    """The names of a field in JSON."""
+
+    stored: str  # by puts and patches
+    accepted: List[str]  # by reads, in their order
+
+
+def names_of(own: str, field: Schema, config: Dict[str, Any]) -> Names:
+    """An alias that only serializes is not used, because it could not be read."""
+    accepted = [path[0] for path in paths_of(own, field, config) if len(path) == 1]
+    alias = field.get("serialization_alias", own)
+    return Names(alias if alias in accepted or not accepted else accepted[0], accepted)
+
+
 def _with_parts(schema: Schema, convert: Callable[[Schema], Any]) -> Schema:
     def each(part: Any) -> Any:
         if isinstance(part, (list, tuple)):
@@ -87,6 +118,9 @@ def _adapt(given: Schema) -> Schema:
         )
     if kind == "typed-dict" and schema.get("extra_behavior") != "forbid":
         schema["extra_behavior"] = "allow"
+    if kind == "typed-dict-field" and "serialization_alias" in schema:
+        if "validation_alias" not in schema:
+            del schema["serialization_alias"]  # it could not be read
     if kind == "dataclass-field":
         schema["init"] = True  # otherwise pydantic would not read the stored member
     if kind.endswith("-field") and schema.get("required", True):
