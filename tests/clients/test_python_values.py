@@ -12,6 +12,7 @@ import json
 import os
 import pickle
 import random
+import threading
 import unittest
 import uuid
 from dataclasses import dataclass, field, replace
@@ -226,6 +227,38 @@ class Puts(WithTable):
         for table in self.typed(Job), self.plain:
             table.put("k", job)
             self.assertEqual(self.typed(Job).get("k").value.id, job.id)
+
+    def test_private_fields_are_not_stored(self):
+        @dataclass
+        class Guarded:
+            n: int
+            lock: Any = field(init=False, compare=False, default_factory=threading.Lock)
+            done: threading.Event = field(
+                init=False, compare=False, default_factory=threading.Event
+            )
+            cache: dict = field(init=False, compare=False)
+
+            def __post_init__(self):
+                self.cache = {(self.n,): object()}
+
+        for table in self.typed(Guarded), self.plain:
+            table.put("k", Guarded(1))
+            self.assertEqual(self.stored(), {"n": 1})
+        self.plain.patch("k", {"lock": "other"})
+        self.typed(Guarded).update("k", lambda item: replace(item.value, n=2))
+        self.assertEqual(self.stored(), {"n": 2, "lock": "other"})
+        self.assertFalse(self.typed(Guarded).get("k").value.lock.locked())
+        self.assertRaises(TypeError, self.typed, list[threading.Event])
+
+    def test_a_number_without_a_type_is_a_float(self):
+        self.plain.put("k", {"a": Decimal("19.90"), "b": {"c": [LONG]}})
+        fields = {"a": Any, "b": dict}
+        for kind in (
+            dataclasses.make_dataclass("Free", fields.items(), frozen=True),
+            pydantic.create_model("Free", **{n: (t, ...) for n, t in fields.items()}),
+        ):
+            value = self.typed(kind).get("k").value
+            self.assertEqual([type(value.a), type(value.b["c"][0])], [float, float])
 
     def test_times_sort_within_a_millisecond(self):
         later, hour = NOON + timedelta(microseconds=500), timedelta(hours=1)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import json
+import operator
 import reprlib
 from datetime import datetime, timezone
 from decimal import Decimal
@@ -21,7 +22,14 @@ from pydantic_core import core_schema
 from ._errors import WrongType
 from ._merge import Elements, Members
 from ._schema import Names, Schema, fields_of, names_of, nodes_of, schema_of
-from ._values import Operator, PatchStep, refuse_operators, time_text, to_json
+from ._values import (
+    Operator,
+    PatchStep,
+    refuse_operators,
+    stored_fields,
+    time_text,
+    to_json,
+)
 
 
 class _Number(float):
@@ -33,12 +41,23 @@ class _Number(float):
         return self.text
 
 
-def _number_of(text: str) -> float:
-    if repr(number := float(text)) == text:
-        return number
-    exact = _Number(text)
-    exact.text = text
-    return exact
+def _with_floats(value: Any) -> Any:
+    """Replaces each _Number that pydantic has passed on, as it does for Any."""
+    if isinstance(value, _Number):
+        return float(value)
+    if type(value) in (list, tuple, set, frozenset):
+        parts = list(map(_with_floats, value))
+        return value if all(map(operator.is_, parts, value)) else type(value)(parts)
+    if isinstance(value, dict):
+        value.update({name: _with_floats(part) for name, part in value.items()})
+    elif isinstance(value, pydantic.BaseModel):
+        _with_floats(value.__dict__)
+        _with_floats(value.__pydantic_extra__)
+    elif dataclasses.is_dataclass(value):
+        for name, part in (_fields_of(value) or {}).items():
+            if (plain := _with_floats(part)) is not part:
+                object.__setattr__(value, name, plain)  # it may be frozen
+    return value
 
 
 def mapper_of(kind: Any) -> Mapper:
@@ -105,7 +124,17 @@ class Mapper:
 
     def parse(self, text: Any, place: str) -> Any:
         """Returns the object for JSON, or raises WrongType."""
-        return self.read(json.loads(text, parse_float=_number_of), place)
+        exact: List[_Number] = []
+
+        def number_of(digits: str) -> float:
+            if repr(number := float(digits)) == digits:
+                return number
+            exact.append(_Number(digits))
+            exact[-1].text = digits
+            return exact[-1]
+
+        value = self.read(json.loads(text, parse_float=number_of), place)
+        return _with_floats(value) if exact else value
 
     def read(self, decoded: Any, place: str) -> Any:
         try:
@@ -221,7 +250,7 @@ def _fields_of(value: Any) -> Optional[Dict[str, Any]]:
     if isinstance(value, pydantic.BaseModel):
         return dict(iter(value))
     if dataclasses.is_dataclass(value):
-        return {f.name: getattr(value, f.name, None) for f in dataclasses.fields(value)}
+        return {name: getattr(value, name, None) for name in stored_fields(value)}
     return None
 
 

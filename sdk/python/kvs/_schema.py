@@ -18,6 +18,8 @@ import pydantic.dataclasses
 import typing_extensions
 from pydantic_core import core_schema
 
+from ._values import stored_fields
+
 Schema = Dict[str, Any]  # see pydantic_core.core_schema
 
 _RECORDS = ("dataclass", "model", "typed-dict")
@@ -37,11 +39,37 @@ def schema_of(kind: Any) -> Schema:
     try:
         if sys.version_info < (3, 12):
             _admit_typed_dicts(kind, set())
-        adapter = pydantic.TypeAdapter(kind)
-        adapter.rebuild()  # raises if the type has a name that is not defined
+        schema = _core_schema(kind)
     except (pydantic.PydanticUserError, NameError) as error:
         raise TypeError(f"{kind!r} cannot be the type of a table: {error}") from None
-    return _adapt(dict(adapter.core_schema))
+    return _adapt(schema)
+
+
+def _core_schema(kind: Any) -> Schema:
+    try:
+        adapter = pydantic.TypeAdapter(kind)
+        adapter.rebuild()  # raises if the type has a name that is not defined
+        return dict(adapter.core_schema)
+    except pydantic.PydanticSchemaGenerationError:
+        # A private field may have any class. Only a container takes that setting.
+        config = pydantic.ConfigDict(arbitrary_types_allowed=True)
+        outer: Any = pydantic.TypeAdapter(List[kind], config=config).core_schema
+        if outer["type"] == "definitions":
+            schema = {**outer, "schema": outer["schema"]["items_schema"]}
+        else:
+            schema = outer["items_schema"]
+        if any(node["type"] == "is-instance" for node in _stored_nodes(_adapt(schema))):
+            raise
+        return schema
+
+
+def _stored_nodes(schema: Schema) -> Iterator[Schema]:
+    """Like `nodes_of`, without the checks that pydantic makes only of objects."""
+    inner = [
+        node["python_schema"] for node in nodes_of(schema) if "python_schema" in node
+    ]
+    skipped = {id(node) for one in inner for node in nodes_of(one)}
+    return (node for node in nodes_of(schema) if id(node) not in skipped)
 
 
 def nodes_of(schema: Schema) -> Iterator[Schema]:
@@ -107,6 +135,8 @@ def _adapt(given: Schema) -> Schema:
     if kind == "dataclass" and pydantic.dataclasses.is_pydantic_dataclass(given["cls"]):
         return given
     schema = _with_parts(given, _adapt)
+    if kind == "dataclass":
+        _hide_private_fields(schema)
     if kind == "datetime":
         schema.setdefault("tz_constraint", "aware")
     if kind in _FORMS:
@@ -131,6 +161,16 @@ def _adapt(given: Schema) -> Schema:
     if kind == "union" and not _has_records(schema):
         schema.setdefault("mode", "left_to_right")  # records are chosen by best fit
     return schema
+
+
+def _hide_private_fields(record: Schema) -> None:
+    """They are neither written nor read, and get their defaults."""
+    for name, field in fields_of(record["schema"]).items():
+        if field.get("init_only") or name in stored_fields(record["cls"]):
+            continue
+        field.update(init=False, serialization_exclude=True)
+        holder = field["schema"] if field["schema"]["type"] == "default" else field
+        holder["schema"] = core_schema.any_schema()
 
 
 def _has_records(schema: Schema) -> bool:

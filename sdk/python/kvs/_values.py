@@ -18,6 +18,7 @@ from typing import (
     Callable,
     Dict,
     Generic,
+    List,
     Optional,
     Tuple,
     TypeVar,
@@ -86,6 +87,11 @@ def load_mapper(model: Any) -> Mapper:
     return mapper_of(model)
 
 
+def stored_fields(dataclass: Any) -> List[str]:
+    """A field that is neither passed nor compared is private, as a lock or cache is."""
+    return [f.name for f in dataclasses.fields(dataclass) if f.init or f.compare]
+
+
 def _field_json(value: Any) -> Any:
     """Converts a field of a dataclass for a table without a type."""
     if isinstance(value, enum.Enum):
@@ -117,8 +123,7 @@ def _convert(value: Any) -> Any:
     if hasattr(type(value), "__pydantic_serializer__"):
         return load_mapper(type(value)).write(value, type(value).__name__)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        fields = dataclasses.fields(value)
-        return {f.name: _field_json(getattr(value, f.name)) for f in fields}
+        return {n: _field_json(getattr(value, n)) for n in stored_fields(value)}
     raise TypeError(
         f"an object of type {type(value).__name__} cannot be stored as JSON"
     )
