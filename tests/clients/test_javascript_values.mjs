@@ -171,6 +171,76 @@ test('a patch starts from what the program reads, or fails', async () => {
   assert.deepEqual([credits, roles, limit], [8, ['reader', 'writer'], null]);
 });
 
+test('a patch is refused if its members would not be read back', async () => {
+  const cents = (n) => n / 100;
+  const kinds = [
+    z.object({ k: z.literal('a'), n: z.number() }),
+    z.object({ k: z.literal('b') }),
+  ];
+  const inZod = (n) => z.object({ k: z.string(), n });
+  const inValibot = (n) => v.object({ k: v.string(), n });
+  await plain.put('k', { k: 'a', n: 1 });
+  for (const [schema, ...patches] of [
+    [
+      inZod(z.int()),
+      { m: 2 },
+      { n: kvs.increment(0.5) },
+      { k: kvs.increment() },
+      { n: { a: 1 } },
+    ],
+    [inZod(z.int()).strict(), { m: 2 }, { k: kvs.append('a') }],
+    [
+      inValibot(v.pipe(v.number(), v.integer())),
+      { m: 2 },
+      { n: kvs.increment(0.5) },
+    ],
+    [z.discriminatedUnion('k', kinds), { n: 'x' }, { k: 'b' }],
+    [v.variant('k', [inValibot(v.number())]), { n: 'x' }],
+    [
+      inZod(z.number().min(0).transform(cents)),
+      { n: 7 },
+      { n: kvs.increment(-7) },
+    ],
+    [inValibot(v.pipe(v.number(), v.transform(cents))), { n: 7 }],
+    [
+      inZod(z.number()).transform((all) => ({ ...all, n: cents(all.n) })),
+      { n: 7 },
+    ],
+    [inZod(z.array(z.string().trim()).min(2)), { n: kvs.append(' a') }],
+  ]) {
+    for (const patch of patches)
+      await assert.rejects(
+        typed(schema).patch('k', patch),
+        kvs.WrongType,
+        JSON.stringify(patch),
+      );
+  }
+  await typed(z.discriminatedUnion('k', kinds)).patch('k', { n: 3 });
+  await typed(inZod(z.int().min(2))).patch('k', {
+    n: kvs.increment(-1),
+    m: null,
+  });
+  await typed(inZod(z.int()).loose()).patch('k', { m: { a: 1 } });
+  await typed(z.object({ k: z.string(), at: z.coerce.date() })).patch('k', {
+    at: kvs.NOW,
+  });
+  const { at, ...rest } = await valueIn(plain);
+  assert.deepEqual(rest, { k: 'a', n: 2, m: { a: 1 } });
+});
+
+test('a counter begins in a record', async () => {
+  for (const lib of [z, v]) {
+    const votes = lib.record(lib.string(), lib.number());
+    const table = typed(lib.object({ votes, n: lib.optional(lib.number()) }));
+    await table.put('k', { votes: {} });
+    await table.patch('k', {
+      votes: { ann: kvs.increment() },
+      n: kvs.increment(),
+    });
+    assert.deepEqual(await valueIn(table), { votes: { ann: 1 }, n: 1 });
+  }
+});
+
 test('an operator has one meaning', async () => {
   await plain.put('k', { n: 5 });
   const patch = { n: kvs.increment(2), at: kvs.ifMissing(kvs.NOW) };
@@ -230,6 +300,36 @@ test('other members stay with their elements, or the update is refused', async (
     for (const { sku, engraving } of [...kept, ...done])
       assert.equal(engraving, engravings[sku]);
   }
+});
+
+test('other members stay with their elements if the schema sorts', async () => {
+  const byCount = (lines) => lines.sort((a, b) => a.count - b.count);
+  const table = typed(z.array(Line).transform(byCount));
+  const more = ({ value }) => (
+    value.forEach((line) => (line.count += 10)),
+    value
+  );
+  const [ann, bob] = [
+    { sku: 'a', count: 2, by: 'ann' },
+    { sku: 'b', by: 'bob' },
+  ];
+  await plain.put('k', [ann, bob]);
+  await table.update('k', more);
+  assert.deepEqual(await valueIn(plain), [
+    { ...bob, count: 11 },
+    { ...ann, count: 12 },
+  ]);
+  await plain.put('k', [ann, { ...bob, sku: 'a' }]);
+  await assert.rejects(table.update('k', more), /reorders/);
+});
+
+test('a new object gets nothing from one that has moved', async () => {
+  await plain.put('k', { a: { sku: 'ring', for: 'ann' } });
+  const move = ({ value }) => ({ a: { sku: 'mug', count: 1 }, b: value.a });
+  await assert.rejects(
+    typed(z.record(z.string(), Line)).update('k', move),
+    /moved/,
+  );
 });
 
 test('only the changed member differs', async () => {

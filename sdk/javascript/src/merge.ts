@@ -9,6 +9,7 @@
 
 import { WrongType } from './errors.js';
 import { losesDigits } from './numbers.js';
+import { groupBy, pair } from './pairing.js';
 import { literalText, toJson } from './values.js';
 
 /** A snapshot of a value, or of a part of one. */
@@ -50,13 +51,45 @@ export function partOf(given: any): Part {
 class Origin {
   readonly parts = new Map<string, Origin>();
   /** The stored part has members or digits that the base lacks. */
-  readonly hides: boolean;
+  hides: boolean;
+  /** It is an array, and they cannot be assigned to the elements of the base. */
+  isUnclear = false;
 
   constructor(
     readonly stored: Part,
     readonly base: Part,
   ) {
     this.hides = /^-?\d+[.eE]/.test(stored.json) && losesDigits(stored.json);
+    if (isArray(stored) && isArray(base)) this.pairElements();
+    else this.pairMembers();
+  }
+
+  /** Elements that hide nothing need no certain partner. */
+  private pairElements(): void {
+    const stored = [...this.stored.parts.values()];
+    const base = [...this.base.parts.values()];
+    const pairs = pair(stored, base);
+    const taken = new Set(pairs.values());
+    const reads = base.filter((read) => !pairs.has(read));
+    const guesses = new Map<Part, Origin>();
+    const olds = reads.length ? stored.filter((old) => !taken.has(old)) : [];
+    olds.forEach((old, at) => {
+      const guess = new Origin(old, reads[at % reads.length]!);
+      this.isUnclear ||= guess.hides;
+      if (at < reads.length) guesses.set(guess.base, guess);
+    });
+    this.hides = this.isUnclear;
+    if (this.isUnclear) return;
+    for (const [at, read] of this.base.parts) {
+      const old = pairs.get(read);
+      const origin = old ? new Origin(old, read) : guesses.get(read);
+      if (origin) this.parts.set(at, origin);
+      this.hides ||= !!origin?.hides;
+    }
+  }
+
+  private pairMembers(): void {
+    const { stored, base } = this;
     for (const [name, part] of stored.parts) {
       const read = base.parts.get(name);
       if (read) this.parts.set(name, new Origin(part, read));
@@ -127,6 +160,8 @@ class Merge {
 
   value(part: Part, here: Origin | undefined): string {
     let origin = this.bySource.get(part.source) ?? here;
+    if (here?.hides && this.hasLeft(here, part))
+      throw unsure('an object was moved, and a new one has taken its place');
     const isSame =
       origin?.base.json === part.json && !(part.source && this.withDefaults);
     this.hasStrangers ||= !origin && isObject(part);
@@ -138,6 +173,12 @@ class Merge {
     if (origin) this.used.add(origin);
     if (isObject(part)) return this.members(part, origin);
     return isArray(part) ? this.elements(part, origin) : part.json;
+  }
+
+  /** Whether `part` may be either a changed copy of a moved object, or another. */
+  private hasLeft(here: Origin, part: Part): boolean {
+    const isNew = isObject(part) && !this.bySource.has(part.source);
+    return isNew && this.bySource.has(here.base.source) && here.isLike(part);
   }
 
   private members({ parts }: Part, origin: Origin | undefined): string {
@@ -155,7 +196,11 @@ class Merge {
   }
 
   /** An element is the same object as an old one, or else equal to one. */
-  private elements({ parts }: Part, origin: Origin | undefined): string {
+  private elements({ json, parts }: Part, origin: Origin | undefined): string {
+    if (origin?.isUnclear && parts.size > 0) {
+      if (json === origin.base.json) return origin.stored.json;
+      throw unsure('the schema reorders or changes the elements of an array');
+    }
     const isFree = (part: Part) => !this.bySource.has(part.source);
     const olds = [...(origin?.parts.values() ?? [])].reverse();
     const free = groupBy(
@@ -179,14 +224,4 @@ class Merge {
     });
     return join(true, texts);
   }
-}
-
-function groupBy<T>(all: T[], keyOf: (one: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const one of all) {
-    const key = keyOf(one);
-    if (!groups.has(key)) groups.set(key, []);
-    groups.get(key)!.push(one);
-  }
-  return groups;
 }

@@ -210,6 +210,9 @@ class Parts {
   private addDefault(path: string, field?: Field): void {
     const value = field?.default;
     if (value !== undefined) this.before.push({ op: 'default', path, value });
+    // This step changes nothing, but fails if the member is missing.
+    if (field?.mayHaveOtherDefault)
+      this.before.push({ op: 'copy', path, from: path });
   }
 
   private addOperator(
@@ -219,20 +222,16 @@ class Parts {
   ): void {
     if (op !== 'now' && operand === undefined)
       throw new InvalidRequest(`the operator for ${path} has no value`);
-    if (!['now', 'set', 'default'].includes(op)) {
-      this.addDefault(path, field);
-      // This step changes nothing, but fails if the member is missing.
-      if (field?.mayHaveOtherDefault)
-        this.before.push({ op: 'copy', path, from: path });
-    }
+    if (!['now', 'set', 'default'].includes(op)) this.addDefault(path, field);
     if (op === 'now' || isNow(operand)) {
       field?.check(new Date());
       this.after.push({ op: op === 'now' ? 'set' : op, path, now: true });
       return;
     }
     if (['append', 'union', 'without'].includes(op))
-      field?.checkElements(operand);
-    else if (op !== 'increment') field?.check(operand);
+      field?.checkElements(operand as unknown[]);
+    else if (op === 'increment') field?.checkAmount(operand);
+    else field?.check(operand);
     this.after.push({ op, path, value: operand });
   }
 }

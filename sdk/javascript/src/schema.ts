@@ -4,7 +4,7 @@
 
 import { WrongType } from './errors.js';
 
-interface Issue {
+export interface Issue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[];
 }
