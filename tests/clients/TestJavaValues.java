@@ -60,6 +60,18 @@ public final class TestJavaValues {
 
     record Order(List<Line> lines, double weight, String note) {}
 
+    record Slots(Map<String, Line> slots) {
+        public List<String> getTags() {
+            return List.of();
+        }
+    }
+
+    record Sorted(List<Line> lines) {
+        Sorted {
+            lines = lines.stream().sorted(Comparator.comparing(Line::count)).toList();
+        }
+    }
+
     record Tags(String[] tags, byte[] data) {}
 
     record Loose(Object value) {}
@@ -192,11 +204,49 @@ public final class TestJavaValues {
             same(order.apply(expected), item().text());
         });
         TABLE.put("k", order.apply(ring + "," + ring.replace("Ann", "Bob")), AS_JSON);
-        refused("look alike", () -> change(lines -> lines.remove(0)));
+        refused("look alike", () -> change(lines -> {
+            lines.clear();
+            lines.add(new Line("ring", 1));
+        }));
+        change(Collections::reverse);
+        change(lines -> lines.remove(0));
+        same(order.apply(ring), item().text());
         TABLE.put("k", order.apply(ring), AS_JSON);
         refused("cannot tell", () -> change(lines -> lines.set(0, new Line("mug", 1))));
         TABLE.update("k", old -> Optional.of(new Line("new", 1))); // the item is of another type
         same(Set.of("weight", "lines", "sku", "count"), item().map().keySet());
+    }
+
+    /** Stores JSON with single quotes, updates it, and returns the result in that form. */
+    private static <T> String updated(String json, Class<T> type, Function<T, Object> work) {
+        TABLE.put("k", json.replace('\'', '"'), AS_JSON);
+        TABLE.update("k", old -> old.map(found -> work.apply(found.as(type))));
+        return item().text().replace('"', '\'');
+    }
+
+    private static void otherMembersFollowTheirRecords() {
+        String ann = "{'sku':'a','count':2,'by':'ann'}";
+        String bob = "{'sku':'b','count':1,'by':'bob'}";
+        String mug = "{'sku':'mug','count':3}";
+        Line added = new Line("mug", 3);
+        String slots = "{'tags':['x'],'slots':{'1':" + ann + ",'2':" + bob + "}}";
+        same("{'tags':['x'],'slots':{'1':" + bob + "}}",
+                updated(slots, Slots.class, old -> new Slots(Map.of("1", old.slots().get("2")))));
+        Function<Slots, Object> refill =
+                old -> new Slots(Map.of("1", added, "3", old.slots().get("1")));
+        refused("moved", () -> updated(slots, Slots.class, refill));
+        Function<Slots, Object> count = old -> new Slots(Map.of("1", new Line("a", 3)));
+        same("{'tags':['x'],'slots':{'1':" + ann.replace('2', '3') + "}}",
+                updated(slots, Slots.class, count));
+
+        String both = "[" + ann + "," + bob + "]";
+        same("[" + bob + "," + mug + "," + ann + "]",
+                updated(both, Line[].class, old -> List.of(old[1], added, old[0])));
+        same("[" + bob + "]", updated(both, List.class, old -> List.of(new Line("b", 1))));
+        refused("cannot tell", () -> updated(both, Line[].class, old -> List.of(old[0], added)));
+        same("{'lines':[" + ann + "]}",
+                updated("{'lines':" + both + "}", Sorted.class,
+                        old -> new Sorted(old.lines().subList(1, 2))));
     }
 
     private static void aTransactionKeepsTheExpiryAndTheIndexEntries() {
@@ -235,6 +285,7 @@ public final class TestJavaValues {
         nothingIsConverted();
         aMapperOfTheProgramIsUsedAsItIs();
         otherMembersStayWithTheirElements();
+        otherMembersFollowTheirRecords();
         aTransactionKeepsTheExpiryAndTheIndexEntries();
         anExistingTableMustHaveTheSettings();
         CLIENT.close();

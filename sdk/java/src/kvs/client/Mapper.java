@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
+import java.util.Map;
+
 /**
  * Converts between the objects of a program and JSON. The default one takes records, and needs
  * Jackson on the class path. {@code Jackson.mapper} makes an option with one of your own.
@@ -14,6 +16,9 @@ public abstract class Mapper {
     abstract boolean takes(Object value);
 
     abstract String write(Object value);
+
+    /** Returns the objects that become objects of JSON, except maps, by their JSON Pointers. */
+    abstract Map<String, Object> objectsOf(Object value);
 
     /** {@code place} names the value in errors. */
     abstract <T> T read(String json, Class<T> type, String place);
@@ -47,6 +52,11 @@ public abstract class Mapper {
         @Override
         String write(Object value) {
             return load().write(value);
+        }
+
+        @Override
+        Map<String, Object> objectsOf(Object value) {
+            return load().objectsOf(value);
         }
 
         @Override

@@ -4,14 +4,20 @@ package kvs.client;
 import java.math.BigDecimal;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
-import java.util.Collections;
+import java.util.Arrays;
+import java.util.Collection;
 import java.util.Deque;
 import java.util.HashMap;
+import java.util.HashSet;
+import java.util.IdentityHashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.TreeMap;
+import java.util.Set;
+import java.util.function.Function;
+import java.util.stream.IntStream;
+import kvs.client.Readings.Reading;
 
 /**
  * Applies the changes of a mapped object to the document that it was read from.
@@ -23,31 +29,118 @@ import java.util.TreeMap;
  */
 final class Merge {
     private final boolean withDefaults;
+    private final Map<Object, Origin>
+            known; // the parts of the new value that the function has read
+    private final Set<Origin> present; // their origins
+    private final Set<Origin> used = new HashSet<>();
     private boolean hasStrangers; // the new value has an object without an origin
-    private boolean hasLost; // a stored part that hides something has no place in the new value
 
-    private Merge(boolean withDefaults) {
+    private Merge(Map<Object, Origin> known, boolean withDefaults) {
+        this.known = known;
+        this.present = new HashSet<>(known.values());
         this.withDefaults = withDefaults;
     }
 
+    /** Whether the mapper converts this value, or a part of it. */
+    static boolean hasMapped(Object value, Mapper mapper) {
+        return Json.isMapped(value, mapper)
+                || partsOf(value).values().stream().anyMatch(part -> hasMapped(part, mapper));
+    }
+
     /** Returns the JSON to store in place of {@code json}. */
-    static String apply(Mapper mapper, String json, Object value) {
+    static String apply(Mapper mapper, String json, Readings readings, Object value) {
         Object stored = JsonReader.readExact(json);
-        Object changed = JsonReader.readExact(mapper.writeChecked(value));
-        Object base;
-        try {
-            base = JsonReader.readExact(mapper.write(mapper.read(json, value.getClass(), "")));
-        } catch (RuntimeException ofAnotherType) {
-            base = project(stored, changed);
+        Object changed = JsonReader.readExact(Json.writeData(value, mapper));
+        List<Reading> alike = readings.like(value);
+        Origin root = new Origin(stored,
+                alike.isEmpty() ? baseOf(mapper, stored, value)
+                                : JsonReader.readExact(alike.get(0).base()));
+        Map<Object, Origin> known = new IdentityHashMap<>();
+        Map<String, Object> objects = new HashMap<>();
+        findObjects(mapper, value, "", objects);
+        Map<String, Origin> origins = new HashMap<>();
+        root.index("", origins);
+        for (Reading reading : alike) {
+            if (reading.base().equals(alike.get(0).base())) {
+                recognize(changed, "",
+                        path -> origins.get(reading.places().get(objects.get(path))), known);
+            }
         }
-        String merged = new Merge(false).whole(new Origin(stored, base), changed);
+        String merged = new Merge(known, false).whole(root, changed);
         try {
-            mapper.check(merged, value);
+            check(mapper, merged, value);
         } catch (KvsException e) { // a default may differ each time, as a new id does
-            merged = new Merge(true).whole(new Origin(stored, base), changed);
-            mapper.check(merged, value);
+            merged = new Merge(known, true).whole(root, changed);
+            check(mapper, merged, value);
         }
         return merged;
+    }
+
+    private static void check(Mapper mapper, String json, Object value) {
+        if (Json.isMapped(value, mapper)) {
+            mapper.check(json, value);
+        } else if (hasMapped(value, mapper)) {
+            Map<String, Object> stored = partsOf(JsonReader.readExact(json));
+            partsOf(value).forEach(
+                    (name, part) -> check(mapper, Json.write(stored.get(name)), part));
+        }
+    }
+
+    private static void findObjects(
+            Mapper mapper, Object value, String path, Map<String, Object> found) {
+        if (Json.isMapped(value, mapper)) {
+            mapper.objectsOf(value).forEach((within, object) -> found.put(path + within, object));
+        }
+        partsOf(value).forEach((name, part) -> findObjects(mapper, part, below(path, name), found));
+    }
+
+    private static void recognize(Object plain, String path, Function<String, Origin> originAt,
+            Map<Object, Origin> known) {
+        Origin origin = plain instanceof Map ? originAt.apply(path) : null;
+        if (origin != null) {
+            known.put(plain, origin);
+        }
+        partsOf(plain).forEach((name, part) -> recognize(part, below(path, name), originAt, known));
+    }
+
+    /** Returns the members or the elements of a container, by name or by place. */
+    static Map<String, Object> partsOf(Object value) {
+        Map<String, Object> parts = new LinkedHashMap<>();
+        if (value instanceof Map<?, ?> members) {
+            members.forEach((name, member) -> parts.put(String.valueOf(name), member));
+        } else if (value instanceof Collection<?> elements) {
+            elements.forEach(element -> parts.put(String.valueOf(parts.size()), element));
+        }
+        return value instanceof Object[] array ? partsOf(Arrays.asList(array)) : parts;
+    }
+
+    /** Extends a JSON Pointer. */
+    static String below(String path, String name) {
+        return path + "/" + name.replace("~", "~0").replace("/", "~1");
+    }
+
+    /** Returns the base for a function that has not read the item as it has written it. */
+    private static Object baseOf(Mapper mapper, Object stored, Object value) {
+        if (Json.isMapped(value, mapper)) {
+            try {
+                return JsonReader.readExact(
+                        mapper.write(mapper.read(Json.write(stored), value.getClass(), "")));
+            } catch (RuntimeException ofAnotherType) {
+                return project(stored, JsonReader.readExact(mapper.write(value)));
+            }
+        }
+        Map<String, Object> parts = partsOf(value);
+        if (stored instanceof Map && value instanceof Map) {
+            Map<String, Object> members = partsOf(stored);
+            members.replaceAll((name, member) -> baseOf(mapper, member, parts.get(name)));
+            return members;
+        }
+        // A map among the elements has its undeclared members itself.
+        if (stored instanceof List<?> all
+                && parts.values().stream().allMatch(part -> hasMapped(part, mapper))) {
+            return all.stream().map(element -> baseOf(mapper, element, parts.get("0"))).toList();
+        }
+        return stored;
     }
 
     /** Returns those parts of a value that another one has, too. */
@@ -66,63 +159,66 @@ final class Merge {
     }
 
     /** A part of the base, with the stored part that it stands for. */
-    private record Origin(Object stored, Object base) {
-        /** Whether the stored part has members or digits that the base lacks. */
-        boolean hides() {
-            if (stored instanceof Map<?, ?> all && base instanceof Map<?, ?> read) {
-                return all.keySet().stream().anyMatch(name
-                        -> read.containsKey(name) ? member(name).hides() : all.get(name) != null);
+    private static final class Origin {
+        final Object stored;
+        final Object base;
+        final Map<String, Origin> parts = new LinkedHashMap<>(); // by name, or by place in the base
+        boolean hides; // the stored part has members or digits that the base lacks
+        boolean isUnclear; // it is a list, and they cannot be assigned to the elements of the base
+
+        Origin(Object stored, Object base) {
+            this.stored = stored;
+            this.base = base;
+            if (stored instanceof Map && base instanceof Map<?, ?> read) {
+                Json.object(stored).forEach((name, member) -> {
+                    if (read.containsKey(name)) {
+                        parts.put(name, new Origin(member, read.get(name)));
+                    } else {
+                        hides |= member != null;
+                    }
+                });
+            } else if (stored instanceof List<?> all && base instanceof List<?> read) {
+                pairElements(all, read);
+            } else if (stored instanceof BigDecimal exact && base instanceof BigDecimal rounded) {
+                hides = exact.compareTo(rounded) != 0;
             }
-            if (stored instanceof BigDecimal exact && base instanceof BigDecimal rounded) {
-                return exact.compareTo(rounded) != 0;
-            }
-            return elements().stream().anyMatch(Origin::hides);
+            hides |= isUnclear || parts.values().stream().anyMatch(part -> part.hides);
         }
 
-        Origin member(Object name) {
-            return new Origin(Json.object(stored).get(name), Json.object(base).get(name));
+        /** Elements that hide nothing need no certain partner. */
+        private void pairElements(List<?> all, List<?> read) {
+            Map<Integer, Integer> pairs = Pairing.of(all, read);
+            int[] olds = placesExcept(all, new HashSet<>(pairs.values()));
+            int[] reads = placesExcept(read, pairs.keySet());
+            Origin[] found = new Origin[read.size()];
+            pairs.forEach((at, old) -> found[at] = new Origin(all.get(old), read.get(at)));
+            for (int i = 0; i < olds.length && reads.length > 0; i++) {
+                int at = reads[i % reads.length];
+                Origin guess = new Origin(all.get(olds[i]), read.get(at));
+                isUnclear |= guess.hides;
+                found[at] = Objects.requireNonNullElse(found[at], guess);
+            }
+            for (int at = 0; at < found.length && !isUnclear; at++) {
+                if (found[at] != null) {
+                    parts.put(String.valueOf(at), found[at]);
+                }
+            }
         }
 
-        /** A set may have another order than its array, so equal elements are paired first. */
-        List<Origin> elements() {
-            if (!(stored instanceof List<?> all && base instanceof List<?> read)) {
-                return List.of();
-            }
-            Map<Integer, Origin> pairs = new TreeMap<>();
-            Map<Object, Deque<Integer>> places = new HashMap<>();
-            for (int at = 0; at < read.size(); at++) {
-                if (at < all.size() && Objects.equals(all.get(at), read.get(at))) {
-                    pairs.put(at, new Origin(all.get(at), read.get(at)));
-                } else {
-                    places.computeIfAbsent(read.get(at), any -> new ArrayDeque<>()).add(at);
-                }
-            }
-            List<Object> unpaired = new ArrayList<>();
-            List<Integer> inPlace = List.copyOf(pairs.keySet());
-            for (int at = 0; at < all.size(); at++) {
-                if (Collections.binarySearch(inPlace, at) >= 0) {
-                    continue;
-                }
-                Integer equal = places.getOrDefault(all.get(at), new ArrayDeque<>()).poll();
-                if (equal == null) {
-                    unpaired.add(all.get(at));
-                } else {
-                    pairs.put(equal, new Origin(all.get(at), read.get(equal)));
-                }
-            }
-            for (int at = 0, next = 0; at < read.size() && next < unpaired.size(); at++) {
-                if (!pairs.containsKey(at)) {
-                    pairs.put(at, new Origin(unpaired.get(next++), read.get(at)));
-                }
-            }
-            return List.copyOf(pairs.values());
+        private static int[] placesExcept(List<?> list, Set<Integer> taken) {
+            return IntStream.range(0, list.size()).filter(at -> !taken.contains(at)).toArray();
+        }
+
+        void index(String path, Map<String, Origin> origins) {
+            origins.put(path, this);
+            parts.forEach((name, part) -> part.index(below(path, name), origins));
         }
     }
 
     private String whole(Origin root, Object changed) {
         Object merged = value(changed, root);
-        if (hasStrangers && hasLost) {
-            throw unsure("an element of a list or map was changed, moved or replaced");
+        if (hasStrangers && hasLost(root)) {
+            throw unsure("an element of a list or map was changed or replaced");
         }
         return Json.write(merged);
     }
@@ -137,70 +233,107 @@ final class Merge {
         return value instanceof Map || value instanceof List;
     }
 
-    /** {@code origin} is null for a new part. */
-    private Object value(Object part, Origin origin) {
+    private boolean hasLost(Origin origin) {
+        if (!used.contains(origin)) {
+            return origin.hides && isContainer(origin.base);
+        }
+        return origin.parts.values().stream().anyMatch(this::hasLost);
+    }
+
+    private void useAll(Origin origin) {
+        used.add(origin);
+        origin.parts.values().forEach(this::useAll);
+    }
+
+    /** Whether a part has an object that the function has read from another place. */
+    private boolean hasMoved(Object part, Origin here) {
+        if (known.getOrDefault(part, here) != here) {
+            return true;
+        }
+        return partsOf(part).entrySet().stream().anyMatch(one
+                -> hasMoved(one.getValue(), here == null ? null : here.parts.get(one.getKey())));
+    }
+
+    /** {@code here} is what was stored in the place of this part, or null. */
+    private Object value(Object part, Origin here) {
+        Origin origin = known.getOrDefault(part, here);
+        if (part instanceof Map && !known.containsKey(part) && present.contains(here)
+                && here.hides) {
+            throw unsure("an object was moved, and a new one has taken its place");
+        }
         if (origin == null) {
             hasStrangers |= part instanceof Map;
-            if (part instanceof List<?> elements) {
-                elements.forEach(element -> value(element, null));
-            }
-            return part;
+            return fresh(part);
         }
-        if (Objects.equals(origin.base, part) && !(withDefaults && isContainer(part))) {
+        boolean isSame = Objects.equals(origin.base, part) && !hasMoved(part, origin);
+        if (isSame && !(withDefaults && isContainer(part))) {
+            useAll(origin);
             return origin.stored;
         }
+        used.add(origin);
         if (part instanceof Map && origin.base instanceof Map && origin.stored instanceof Map) {
             return members(Json.object(part), origin);
         }
         if (part instanceof List<?> all && origin.base instanceof List) {
             return elements(all, origin);
         }
-        return part;
+        useAll(origin); // it was replaced on purpose
+        return fresh(part);
     }
 
-    private void lose(Origin origin) {
-        hasLost |= isContainer(origin.base) && origin.hides();
+    /** A new container may hold objects that were moved into it. */
+    private Object fresh(Object part) {
+        Map<String, Object> parts = partsOf(part);
+        parts.replaceAll((name, within) -> value(within, null));
+        if (part instanceof List) {
+            return new ArrayList<>(parts.values());
+        }
+        return part instanceof Map ? parts : part;
     }
 
     private Object members(Map<String, Object> changed, Origin origin) {
         Map<String, Object> base = Json.object(origin.base);
-        Map<String, Object> merged = new LinkedHashMap<>(Json.object(origin.stored));
-        for (String name : base.keySet()) {
-            if (!changed.containsKey(name)) {
-                lose(origin.member(name));
-                merged.remove(name);
-            }
-        }
+        Map<String, Object> merged = partsOf(origin.stored);
+        merged.keySet().removeIf(name -> base.containsKey(name) && !changed.containsKey(name));
         changed.forEach((name, member) -> {
-            boolean isRead = base.containsKey(name);
-            boolean isStored = merged.containsKey(name);
-            if (isStored || !isRead || withDefaults || !Objects.equals(base.get(name), member)) {
-                merged.put(name, value(member, isRead && isStored ? origin.member(name) : null));
+            boolean isDefault = base.containsKey(name) && !merged.containsKey(name);
+            if (!isDefault || withDefaults || !Objects.equals(base.get(name), member)) {
+                merged.put(name, value(member, origin.parts.get(name)));
             }
         });
         return merged;
     }
 
-    /** An element stands for an old one only if it is equal to it. */
+    /** An element is the same object as an old one, or else equal to one. */
     private Object elements(List<?> changed, Origin origin) {
+        if (origin.isUnclear && !changed.isEmpty()) {
+            if (changed.equals(origin.base)) {
+                return origin.stored;
+            }
+            throw unsure("the class reorders or changes the elements of a list");
+        }
         Map<Object, Deque<Origin>> free = new HashMap<>();
-        for (Origin old : origin.elements()) {
-            free.computeIfAbsent(old.base, any -> new ArrayDeque<>()).add(old);
+        for (Origin old : origin.parts.values()) {
+            if (!present.contains(old)) {
+                free.computeIfAbsent(old.base, any -> new ArrayDeque<>()).add(old);
+            }
         }
         Map<Object, Integer> counts = new HashMap<>();
-        changed.forEach(element -> counts.merge(element, 1, Integer::sum));
+        changed.stream()
+                .filter(element -> !known.containsKey(element))
+                .forEach(element -> counts.merge(element, 1, Integer::sum));
         free.forEach((element, alike) -> {
             if (counts.getOrDefault(element, alike.size()) != alike.size()
-                    && alike.stream().anyMatch(Origin::hides)
-                    && alike.stream().map(Origin::stored).distinct().count() > 1) {
+                    && alike.stream().anyMatch(old -> old.hides)
+                    && alike.stream().map(old -> old.stored).distinct().count() > 1) {
                 throw unsure("several elements of a list look alike");
             }
         });
         List<Object> merged = new ArrayList<>();
         for (Object element : changed) {
-            merged.add(value(element, free.containsKey(element) ? free.get(element).poll() : null));
+            boolean isEqual = !known.containsKey(element) && free.containsKey(element);
+            merged.add(value(element, isEqual ? free.get(element).poll() : null));
         }
-        free.values().forEach(left -> left.forEach(this::lose));
         return merged;
     }
 }

@@ -178,7 +178,8 @@ public final class Table {
         long giveUpAt = deadline - (deadline - Clock.now()) / 3; // a round needs some time
         while (true) {
             Options options = Update.parse(this, more);
-            Item old = withTimeout(deadline - Clock.now()).getWithIndexes(key, options);
+            Item old = Readings.watch(
+                    withTimeout(deadline - Clock.now()).getWithIndexes(key, options));
             long began = Clock.now();
             Optional<T> value = change.apply(Optional.ofNullable(old));
             deadline += Clock.now() - began;

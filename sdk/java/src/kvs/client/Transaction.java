@@ -98,7 +98,7 @@ public final class Transaction extends Writes<Transaction> {
         place.partitionKey = options.partitionKey;
         Step get = new Step(table, new Operation(Kind.GET, key, place));
         return call(() -> {
-            Optional<Item> old = getAll(List.of(get)).get(0);
+            Optional<Item> old = getAll(List.of(get)).get(0).map(Readings::watch);
             Optional<T> value = change.apply(old);
             value.ifPresent(changed -> replace(get, old.orElse(null), changed, options));
             return value;

@@ -69,8 +69,8 @@ final class Update {
                     "a document with a long key can be changed only with Redis commands");
         }
         Values.Kind kind = Values.kindOf(old.contentType());
-        if (kind == Values.Kind.JSON && Json.isMapped(value, options.mapper)) {
-            return Values.encode(Merge.apply(options.mapper, old.text(), value),
+        if (old.mapper() instanceof Readings readings && Merge.hasMapped(value, options.mapper)) {
+            return Values.encode(Merge.apply(options.mapper, old.text(), readings, value),
                     Objects.requireNonNullElse(options.contentType, old.contentType()));
         }
         if (options.contentType != null) {

@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
+import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.core.util.JsonGeneratorDelegate;
 import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.exc.ValueInstantiationException;
 import java.io.IOException;
+import java.io.Writer;
+import java.util.HashMap;
+import java.util.Map;
 import java.util.Objects;
 
 /** Maps objects with Jackson. */
@@ -44,6 +49,25 @@ public final class Jackson extends Mapper {
         } catch (IOException e) {
             throw describe(e, value.getClass().getSimpleName(), " cannot be stored as JSON: ");
         }
+    }
+
+    @Override
+    Map<String, Object> objectsOf(Object value) {
+        Map<String, Object> objects = new HashMap<>();
+        try (JsonGenerator out = mapper.createGenerator(Writer.nullWriter())) {
+            mapper.writeValue(new JsonGeneratorDelegate(out, false) {
+                @Override
+                public void writeStartObject(Object source) throws IOException {
+                    super.writeStartObject(source);
+                    if (source != null && !(source instanceof Map)) {
+                        objects.put(out.getOutputContext().pathAsPointer().toString(), source);
+                    }
+                }
+            }, value);
+        } catch (IOException e) {
+            throw describe(e, value.getClass().getSimpleName(), " cannot be stored as JSON: ");
+        }
+        return objects;
     }
 
     @Override

@@ -40,6 +40,7 @@ final class JacksonDefaults {
     static ObjectMapper newMapper() {
         JsonMapper.Builder builder = JsonMapper.builder().addModule(newModule());
         builder.disable(MapperFeature.ALLOW_COERCION_OF_SCALARS);
+        builder.disable(MapperFeature.USE_GETTERS_AS_SETTERS);
         builder.disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES);
         builder.disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT);
         builder.enable(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES);
