@@ -323,6 +323,13 @@ test('other members stay with their elements if the schema sorts', async () => {
   await assert.rejects(table.update('k', more), /reorders/);
 });
 
+test('elements that look alike can change places', async () => {
+  const lines = [...'ab'].map((by) => ({ sku: 'ring', by }));
+  await plain.put('k', { lines });
+  await change((order) => order.lines.reverse());
+  assert.deepEqual(await valueIn(plain), { lines: lines.reverse() });
+});
+
 test('a new object gets nothing from one that has moved', async () => {
   await plain.put('k', { a: { sku: 'ring', for: 'ann' } });
   const move = ({ value }) => ({ a: { sku: 'mug', count: 1 }, b: value.a });

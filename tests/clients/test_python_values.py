@@ -456,6 +456,8 @@ class Updates(WithTable):
         self.plain.put("k", {"lines": [{"sku": "ring", "for": n} for n in "abc"]})
         self.change(lambda order: order.lines.pop(0))
         self.assertEqual([line["for"] for line in self.stored()["lines"]], ["b", "c"])
+        self.change(lambda order: order.lines.reverse())
+        self.assertEqual([line["for"] for line in self.stored()["lines"]], ["c", "b"])
         with self.assertRaisesRegex(kvs.WrongType, "look alike"):
             self.change(lambda order: setattr(order, "lines", [Line("ring")]))
 

@@ -163,7 +163,9 @@ class Merge {
     if (here?.hides && this.hasLeft(here, part))
       throw unsure('an object was moved, and a new one has taken its place');
     const isSame =
-      origin?.base.json === part.json && !(part.source && this.withDefaults);
+      origin?.base.json === part.json &&
+      !(part.source && this.withDefaults) &&
+      !this.hasMoved(part, origin);
     this.hasStrangers ||= !origin && isObject(part);
     if (origin && (isSame || !origin.isLike(part))) {
       for (const one of walk(origin)) this.used.add(one);
@@ -173,6 +175,14 @@ class Merge {
     if (origin) this.used.add(origin);
     if (isObject(part)) return this.members(part, origin);
     return isArray(part) ? this.elements(part, origin) : part.json;
+  }
+
+  /** Whether it has an object from another place, which may look the same. */
+  private hasMoved(part: Part, here: Origin | undefined): boolean {
+    if ((this.bySource.get(part.source) ?? here) !== here) return true;
+    return [...part.parts].some(([name, one]) =>
+      this.hasMoved(one, here?.parts.get(name)),
+    );
   }
 
   /** Whether `part` may be either a changed copy of a moved object, or another. */

@@ -146,7 +146,8 @@ class _Merge:
             raise _unsure("a record was moved, and a new one has taken its place")
         is_container = isinstance(new, (dict, list))
         if origin is not None and not (is_container and self._with_defaults):
-            if origin.text == to_json(new) and _is_same_kind(origin, new):
+            is_same = origin.text == to_json(new) and _is_same_kind(origin, new)
+            if is_same and not self._has_moved(new, origin):
                 self._used.update(_origins(origin))
                 return origin.stored
         if origin is not None and not _is_same_kind(origin, new):
@@ -161,6 +162,15 @@ class _Merge:
         if isinstance(new, list):
             return self._elements(new, origin or _Origin([], []))
         return new
+
+    def _has_moved(self, new: Any, here: Optional[_Origin]) -> bool:
+        """Whether it has an object from another place, which may look the same."""
+        if not isinstance(new, (dict, list)):
+            return False
+        if self._by_source.get(_source_of(new), here) is not here:
+            return True
+        parts = new.items() if isinstance(new, dict) else enumerate(new)
+        return any(self._has_moved(p, here and here.parts.get(n)) for n, p in parts)
 
     def _has_left(self, here: _Origin, new: Any) -> bool:
         """Whether `new` may be either a changed copy of a moved record, or another."""
