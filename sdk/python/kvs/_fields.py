@@ -114,7 +114,7 @@ class TypedField(Field):
 
     def _declared(self, name: Any) -> Optional[Tuple[str, TypedField]]:
         fields = fields_of(self.schema)
-        for own in sorted(fields, key=lambda own: own != name):
+        for own in sorted(fields, key=lambda own: bool(own != name)):
             stored, accepted = names_of(own, fields[own], self._config)
             if name not in (own, *accepted):
                 continue

@@ -217,7 +217,7 @@ class _Parts:
 
     def _refuse_if_stored(self, path: str) -> None:
         """These steps change nothing, but fail if the member exists."""
-        mark = "missing, because a patch cannot follow this alias: use update"
+        mark = "kvs: this alias is not in use"
         self.defaults += [
             {"op": "default", "path": path, "value": mark},
             {"op": "test", "path": path, "value": mark},
