@@ -319,13 +319,13 @@ static void tail_read(struct kvs_slice encoded, struct decimal *ret)
         ret->digits[ret->count++] = (char)('0' + pair / 10 % 10);
         ret->digits[ret->count++] = (char)('0' + pair % 10);
     }
-    ret->count -= ret->digits[ret->count - 1] == '0';
+    ret->count -= ret->count > 0 && ret->digits[ret->count - 1] == '0';
 }
 
 static struct kvs_slice tail_print(struct kvs_slice encoded, char buf[NUMBER_TEXT_SIZE])
 {
     static const char ZEROS[] = "0000";
-    struct decimal n;
+    struct decimal n = {0};
     const char *sign;
     int count;
 
@@ -382,7 +382,7 @@ struct kvs_slice secondary_decode(uint32_t type, struct kvs_slice encoded, char 
 
 struct kvs_slice secondary_number_renew(struct kvs_slice stored, char room[INDEX_NUMBER_SIZE_MAX])
 {
-    char text[NUMBER_TEXT_SIZE];
+    char text[NUMBER_TEXT_SIZE] = "";
     uint32_t rest;
     size_t len;
     double d;
