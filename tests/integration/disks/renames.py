@@ -49,7 +49,7 @@ def retries():
         exchange(c)
         assert {key: keyed(a, key, *request) for key, request in writes.items()} == first
         assert keyed(a, "new", *writes["batch"])[0] == 410
-        a.must("DELETE", "/v1/tables/u", also=(404,))
+        a.must("DELETE", "/v1/tables/u?force=true", also=(404,))
         assert keyed(a, "new", *writes["batch"])[0] == 200
 
 
