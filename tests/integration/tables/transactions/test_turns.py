@@ -109,8 +109,12 @@ def test_a_commit_can_fail_instead_of_waiting(server, send, busy):
 
 
 @pytest.mark.parametrize("table", ["a", "b"], ids=["at the home", "elsewhere"])
-@pytest.mark.parametrize("use", [dict(op="check", if_absent=True), dict(op="add", by=1)])
-def test_a_commit_waits_for_items_that_it_only_reads_or_adds_to(server, send, table, use):
+@pytest.mark.parametrize(
+    "use", [dict(op="check", if_absent=True), dict(op="add", by=1)]
+)
+def test_a_commit_waits_for_items_that_it_only_reads_or_adds_to(
+    server, send, table, use
+):
     """Otherwise its function would reserve them, too, and all would run one at a time."""
     common, own = op("get", table, "common"), op("put", table, "own", json=1)
     commit = [CHECK, op("check", table, "own", if_absent=True), own, common | use]
