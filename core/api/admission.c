@@ -181,9 +181,8 @@ static uint64_t key_mix(uint64_t key, uint64_t word)
 static uint64_t key_of(const struct kvs_request *req)
 {
     const struct kvs__route *r = req->host_data;
-    struct kvs_slice table = r->method->param_count > 0 && r->method->params[0].place == KVS_IN_PATH
-                                 ? req->args[0].text
-                                 : kvs_slice(NULL, 0);
+    int has_table = r->method->param_count > 0 && r->method->params[0].place == KVS_IN_PATH;
+    struct kvs_slice table = has_table ? req->args[0].text : kvs_slice(NULL, 0);
     uint64_t shape = (uint64_t)__builtin_clzll(req->body.len | 255) / 2, caller_hash = 0;
 
     for (uint32_t i = 0; i < r->method->param_count; i++) {
@@ -194,7 +193,7 @@ static uint64_t key_of(const struct kvs_request *req)
     for (const char *at = req->caller; at != NULL && *at != '\0'; at++) {
         caller_hash = caller_hash * 33 + (unsigned char)*at;
     }
-    for (size_t i = 0; i < table.len; i++) {
+    for (size_t i = 0; table.ptr != NULL && i < table.len; i++) {
         shape = shape * 33 + (unsigned char)table.ptr[i];
     }
     return key_mix(key_mix(key_mix(req->forwarded != 0, (uintptr_t)r), shape), caller_hash);
@@ -327,7 +326,7 @@ static void on_tick(void *lane)
     if (l->waiting_count == 0 || !has_further_slot(l) || kvs__threads_are_saturated()) {
         return;
     }
-    l->credit_ns += 2 * TICK_MS * NS_PER_MS * kvs__loop_count();
+    l->credit_ns += 2 * NS_PER_MS * TICK_MS * kvs__loop_count();
     while (l->waiting_count > 0 && l->credit_ns >= l->cost_ns && has_further_slot(l)) {
         l->credit_ns -= l->cost_ns;
         next_admit(l);
