@@ -94,6 +94,7 @@ static const struct sample SAMPLES[] = {
     {"backup.pause", 200, {T, "partition", "1"}, NULL},
     {"backup.page", 200, {"table", "u", "partition", "0", "cursor", "$cursor"}, NULL},
     {"backup.stop", 204, {"table", "u", "partition", "0", "cursor", "$cursor"}, NULL},
+    {"backup.traces", 404, {T, "partition", "0", "restore", "99"}, "x"},
     {"tables.restore", 201, {"table", "new", "replication_factor", "1", "seed", "1"}, "$backup"},
     {"partitions.kept", 404, {"table", "u", "partition", "0", "node", "none"}, NULL},
     {"partitions.log", 200, {"table", "u", "partition", "0", "from", "0"}, NULL},

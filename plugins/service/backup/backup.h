@@ -65,6 +65,7 @@ struct copy {
     /* The partition being copied. */
     char cursor[72]; /* of its next page; "": it has not begun */
     uint64_t leader_epoch, offset, first_piece, partition_bytes;
+    json_t *recent; /* B9: lists of traces for the head of the next file; or NULL */
 };
 
 /* A table of the cluster that is archived. */

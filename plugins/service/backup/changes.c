@@ -16,7 +16,7 @@
 #define PAGE_BYTES      1048576u
 #define PAGE_BYTES_TEXT "1048576"
 
-static const char EMPTY[] = "{\"changes\":[]";
+static const char EMPTY[] = "{\"changes\":[],\"next\""; /* not even traces */
 
 /* ---- where the series ends ------------------------------------------------------------------- */
 

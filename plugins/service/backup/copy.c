@@ -7,10 +7,14 @@
 
 #define TAIL_FACTOR 4u    /* so these backups add at most a quarter to the archive */
 #define AGAIN_MS    2000u /* longest pause after a failure */
+#define RECENT_MAX  8u    /* lists of traces in one file */
+
+static const char TRACES[] = "{\"traces\":";
 
 void copy_clear(struct copy *c)
 {
     json_decref(c->partitions);
+    json_decref(c->recent);
     *c = (struct copy){0};
 }
 
@@ -66,7 +70,12 @@ static int begin_partition(struct archiver *a, struct table *t, struct kvs_error
     int rc = ask_partition(a, t, "backup.begin", err);
     json_t *begun = rc != 0 ? NULL : json_loadb(a->ask.reply.ptr, a->ask.reply.len, 0, NULL);
 
-    (void)snprintf(c->cursor, sizeof c->cursor, "%s", archive_text(begun, "cursor"));
+    (void)snprintf(c->cursor, sizeof c->cursor, "%s",
+                   archive_text(begun, json_object_get(begun, "traced_cursor") != NULL
+                                           ? "traced_cursor"
+                                           : "cursor"));
+    json_decref(c->recent);
+    c->recent = NULL;
     c->is_waiting = rc != 0 && a->ask.is_taken;
     c->leader_epoch = archive_number(begun, "leader_epoch");
     c->offset = archive_number(begun, "offset");
@@ -85,11 +94,29 @@ static int write_piece(struct archiver *a, struct table *t, struct kvs_error *er
     char path[STORE_NAME_SIZE];
     /* The number is used up even if the write fails, because the file may exist then. */
     int rc = verify_put(a, series_items(&t->series, t->copy.name.begun_ms, t->copy.piece++, path),
-                        json_pack("{s:O}", "table", t->definition), kvs_buf_slice(&a->items), err);
+                        json_pack("{s:O, s:O*}", "table", t->definition, "recent", t->copy.recent),
+                        kvs_buf_slice(&a->items), err);
 
+    json_decref(t->copy.recent);
+    t->copy.recent = NULL;
     t->copy.partition_bytes += a->store->read_bytes;
     kvs_buf_clear(&a->items);
     return rc;
+}
+
+/* Traces go into the head of the file, where earlier readers ignore them. */
+static int page_keep(struct archiver *a, struct copy *c)
+{
+    const struct kvs_buf *page = &a->ask.reply;
+
+    if (page->len < sizeof TRACES || memcmp(page->ptr, TRACES, strlen(TRACES)) != 0) {
+        kvs_buf_append(&a->items, page->ptr, page->len);
+        return a->items.failed ? KVS_ENOMEM : 0;
+    }
+    c->recent = c->recent != NULL ? c->recent : json_array();
+    return json_array_append_new(c->recent, json_loadb(page->ptr, page->len, 0, NULL)) != 0
+               ? KVS_ENOMEM
+               : 0;
 }
 
 static int copy_page(struct archiver *a, struct table *t, struct kvs_error *err)
@@ -100,12 +127,12 @@ static int copy_page(struct archiver *a, struct table *t, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
-    kvs_buf_append(&a->items, a->ask.reply.ptr, a->ask.reply.len);
-    if (a->items.failed) {
+    if (page_keep(a, c) != 0) {
         return no_memory(err);
     }
     is_last = a->ask.next[0] == '\0';
-    if (a->items.len >= FILE_BYTES || (is_last && a->items.len > 0)) {
+    if (a->items.len >= FILE_BYTES || json_array_size(c->recent) == RECENT_MAX ||
+        (is_last && (a->items.len > 0 || c->recent != NULL))) {
         rc = write_piece(a, t, err);
     }
     if (rc == 0 && is_last &&

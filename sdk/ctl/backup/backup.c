@@ -17,9 +17,12 @@
 struct backup {
     struct ctl *ctl;
     const char *folder;
-    const char *id;     /* see file_of_table */
-    int made;           /* this command has created the folder */
-    struct file *files; /* [pull.table_count]; fd is -1 until one is created */
+    const char *id; /* see file_of_table */
+    int made;       /* this command has created the folder */
+    /* [file_count]: the items of each table, then the traces of each. fd is -1 until a file is
+     * created. */
+    struct file *files;
+    size_t file_count;
     struct pull pull;
 };
 
@@ -120,17 +123,32 @@ static enum outcome check_encryption(struct ctl *ctl)
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-static enum outcome cannot_write(const struct backup *b, size_t table, int e)
+static enum outcome cannot_write(const struct backup *b, size_t file, int e)
 {
-    return fail(b->ctl, REFUSED, "%s cannot be written: %s", b->files[table].path, strerror(e));
+    return fail(b->ctl, REFUSED, "%s cannot be written: %s", b->files[file].path, strerror(e));
 }
 
-static enum outcome take(void *arg, size_t table, struct kvs_slice lines)
+static enum outcome create(const struct backup *b, size_t file)
+{
+    b->files[file].fd = open(b->files[file].path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return b->files[file].fd < 0 ? cannot_write(b, file, errno) : DONE;
+}
+
+static enum outcome take(void *arg, size_t file, struct kvs_slice lines)
 {
     const struct backup *b = arg;
-    int e = file_append(&b->files[table], lines, FILE_PIECE_BYTES);
+    int e = file_append(&b->files[file], lines, FILE_PIECE_BYTES);
 
-    return e == 0 ? DONE : cannot_write(b, table, e);
+    return e == 0 ? DONE : cannot_write(b, file, e);
+}
+
+static enum outcome take_traces(void *arg, size_t table, struct kvs_slice line)
+{
+    const struct backup *b = arg;
+    size_t file = b->pull.table_count + table;
+    enum outcome how = b->files[file].fd < 0 ? create(b, file) : DONE;
+
+    return how == DONE ? take(arg, file, line) : how;
 }
 
 static void name_files(struct backup *b)
@@ -140,9 +158,13 @@ static void name_files(struct backup *b)
 
     need_memory(getentropy(&id, sizeof id) == 0);
     b->id = keys_given(ctl) == NULL ? "" : textf(ctl, "%016" PRIx64, id);
-    b->files = kvs_arena_alloc(&ctl->arena, b->pull.table_count * sizeof *b->files);
-    for (size_t i = 0; i < b->pull.table_count; i++) {
-        b->files[i] = file_of_table(ctl, b->folder, b->id, b->pull.tables[i].name);
+    b->file_count = 2 * b->pull.table_count;
+    b->files = kvs_arena_alloc(&ctl->arena, b->file_count * sizeof *b->files);
+    for (size_t i = 0; i < b->file_count; i++) {
+        const char *name = b->pull.tables[i % b->pull.table_count].name;
+
+        b->files[i] = i < b->pull.table_count ? file_of_table(ctl, b->folder, b->id, name)
+                                              : file_of_traces(ctl, b->folder, b->id, name);
         b->files[i].end = 0;
     }
 }
@@ -158,9 +180,8 @@ static enum outcome open_files(struct backup *b)
         (void)setrlimit(RLIMIT_NOFILE, &limit);
     }
     for (size_t i = 0; i < b->pull.table_count; i++) {
-        b->files[i].fd = open(b->files[i].path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        if (b->files[i].fd < 0) {
-            return cannot_write(b, i, errno);
+        if (create(b, i) != DONE) {
+            return REFUSED;
         }
     }
     return DONE;
@@ -171,16 +192,21 @@ static enum outcome settle_files(struct backup *b)
 {
     struct ctl *ctl = b->ctl;
 
-    for (size_t i = 0; i < b->pull.table_count && !interrupted; i++) {
-        const struct pull_table *t = &b->pull.tables[i];
-        const struct file file = file_of_table(ctl, b->folder, b->id, t->name);
+    for (size_t i = 0; i < b->file_count && !interrupted; i++) {
+        const struct pull_table *t = &b->pull.tables[i % b->pull.table_count];
+        struct file file = b->files[i];
         const char *wrong;
 
+        if (file.fd < 0) {
+            continue;
+        }
+        file.fd = -1;
+        file.end = UINT64_MAX;
         if (fsync(b->files[i].fd) != 0) {
             return cannot_write(b, i, errno);
         }
         live(ctl, textf(ctl, "%s  verifying what was written", t->name));
-        wrong = file_check(ctl, &file, &t->sum, 0, NULL);
+        wrong = file_check(ctl, &file, i < b->pull.table_count ? &t->sum : &t->traces, 0, NULL);
         if (wrong != NULL && !interrupted) {
             return fail(ctl, REFUSED, "%s", wrong);
         }
@@ -194,7 +220,7 @@ static enum outcome give_up(const struct backup *b, enum outcome how)
 {
     struct ctl *ctl = b->ctl;
 
-    for (size_t i = 0; i < b->pull.table_count; i++) {
+    for (size_t i = 0; i < b->file_count; i++) {
         if (b->files[i].fd >= 0) {
             (void)unlink(b->files[i].path);
         }
@@ -256,13 +282,14 @@ static enum outcome backup_run(struct ctl *ctl)
     b.pull.ctl = ctl;
     b.pull.allowed_ms = option_number(ctl, "within", 0);
     b.pull.take = take;
+    b.pull.take_traces = take_traces;
     b.pull.arg = &b;
     catch_interrupt();
     how = open_files(&b);
     how = how == DONE ? pull_run(&b.pull) : how;
     how = how == DONE ? settle_files(&b) : how;
     how = how == DONE ? manifest_write(ctl, b.folder, b.id, &b.pull) : how;
-    for (size_t i = 0; i < b.pull.table_count; i++) {
+    for (size_t i = 0; i < b.file_count; i++) {
         if (b.files[i].fd >= 0) {
             (void)close(b.files[i].fd);
         }

@@ -21,6 +21,15 @@ struct file file_of_table(struct ctl *ctl, const char *folder, const char *id, c
     return file;
 }
 
+struct file file_of_traces(struct ctl *ctl, const char *folder, const char *id, const char *table)
+{
+    struct file file = file_of_table(ctl, folder, id, table);
+
+    file.path = textf(ctl, "%s/%s.traces", folder, table);
+    file.label = textf(ctl, "%s traces", file.label);
+    return file;
+}
+
 static struct kvs_slice label_at(const struct file *file, uint64_t offset, char text[LABEL_SIZE])
 {
     (void)snprintf(text, LABEL_SIZE, "%" PRIu64 " %s", offset, file->label);

@@ -148,8 +148,15 @@ static json_t *make(struct ctl *ctl, const char *id, const struct pull *pull)
 
     for (size_t i = 0; i < pull->table_count; i++) {
         const struct pull_table *t = &pull->tables[i];
+        json_t *entry = manifest_table(t->definition, &t->sum, t->partitions);
 
-        (void)json_array_append_new(list, manifest_table(t->definition, &t->sum, t->partitions));
+        if (t->traces.bytes > 0) {
+            (void)json_object_set_new(
+                entry, "traces",
+                json_pack("{s:I, s:o, s:I}", "bytes", (json_int_t)t->traces.bytes, "crc32c",
+                          hex(t->traces.crc32c, 8), "until", (json_int_t)t->traces_until_ms));
+        }
+        (void)json_array_append_new(list, entry);
     }
     o = json_pack("{s:s, s:s, s:I, s:I, s:o}", "format", MANIFEST_FORMAT, "cluster",
                   cluster_name(ctl), "as_of", (json_int_t)pull->as_of_ms, "within_ms",

@@ -99,7 +99,8 @@ enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *re
                             .where = where,
                             .progress = json_object(),
                             .missing = json_object(),
-                            .folded = {.path = "a temporary file", .fd = -1, .is_folded = 1}};
+                            .folded = {.path = "a temporary file", .fd = -1, .is_folded = 1},
+                            .traces = {.path = "a temporary file", .fd = -1}};
     rc = store_open(&ctl_heap, &conf, &interrupted, &ret->store, &err);
     if (rc == 0 && (rc = archive_check(ret->store, &err)) == KVS_ENOTFOUND) {
         return fail(ctl, REFUSED, "there is no archive at %s: it has no file '" ARCHIVE_MARK "'",
@@ -136,6 +137,9 @@ void archive_close(struct archive *a)
     }
     json_decref(a->progress);
     json_decref(a->missing);
+    if (a->traces.fd >= 0) {
+        (void)close(a->traces.fd);
+    }
     if (a->folded.fd >= 0) {
         (void)close(a->folded.fd);
     }

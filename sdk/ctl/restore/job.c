@@ -26,6 +26,9 @@ static enum outcome fill(struct restore *r, const struct target *t, uint64_t *re
     enum outcome how = items_write(ctl, t->name, t->id, t->saved, &t->file);
 
     *ret_took_ms = (mono_us() - begin_us) / 1000;
+    if (how == DONE && t->traces.path != NULL) {
+        how = traces_write(ctl, t->name, t->id, t->saved, t->there, &t->traces);
+    }
     how = how == DONE ? read_back(r, t, *ret_took_ms) : how;
     if (pulse != NULL) {
         pulse_end(pulse);

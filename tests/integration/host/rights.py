@@ -50,6 +50,7 @@ NEEDS = {
         POST /v1/jobs/{id}/cancel, POST /v1/restore, PUT /v1/tables/{table}/procedures/{procedure},
         GET /v1/tables/{table}/partitions/{partition}/log, GET /v1/tables/{table}/partitions/{partition}/kept,
         POST /v1/tables/{table}/keys/repair,
+        POST /v1/tables/{table}/backup/traces,
         POST /v1/tables/{table}/restores, GET /v1/tables/{table}/restores/{restore},
         POST /v1/tables/{table}/restores/{restore}, DELETE /v1/tables/{table}/restores/{restore},
         PUT /v1/restore-claims/{owner}, GET /v1/restore-claims/{owner}, DELETE /v1/restore-claims/{owner},

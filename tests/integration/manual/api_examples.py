@@ -54,6 +54,7 @@ EXAMPLES = {
     "backup.pause": ("?partition=0", ""),
     "backup.page": ("?partition=0&cursor=$CURSOR", ""),
     "backup.stop": ("?partition=1&cursor=$CURSOR", ""),
+    "backup.traces": ("?partition=0&restore=7", "-d '9f2c41d07be3a65800000000695672a0 '"),
     "configuration.set": ("", """--json '{"default_partitions": 16}'"""),
     "tokens.create": ("", """--json '{"name": "shop", "role": "writer"}'"""),
     "tokens.change": ("", """--json '{"rate": 5000}'"""),
@@ -75,7 +76,7 @@ EXAMPLES = {
     "host.history": ("?figures=process_resident&from=$(date -d '3 minutes ago' +%s000)&to=$(date +%s000)", ""),
 }
 # These examples of internal methods need lost data, or a restore or a backup in progress. They only have to be understood.
-NEED_MORE = ("partitions.release", "partitions.log", "partitions.kept", "backup.page", "backup.stop",
+NEED_MORE = ("partitions.release", "partitions.log", "partitions.kept", "backup.page", "backup.stop", "backup.traces",
              "restores.get", "restores.finish", "restores.cancel", "restores.renew")
 # The body of keys.load is binary. api_special.py runs the others.
 NOT_RUN = ("keys.load", "cluster.rebuild", "cluster.recover", "partitions.elect_unclean", "host.login", "host.login_url")

@@ -75,7 +75,7 @@ SECTIONS = {
 # A method is internal if its name begins like one of these.
 INTERNAL_SECTIONS = {
     "Large Redis keys": ("keys.",),
-    "Backups of single partitions": ("backup.pause", "backup.page", "backup.stop"),
+    "Backups of single partitions": ("backup.pause", "backup.page", "backup.stop", "backup.traces"),
     "Restores in steps": ("restores.",),
     "Merging diverged replicas": ("partitions.log", "partitions.kept", "partitions.release"),
     "Tables of procedures": ("procedures.prepare",),

@@ -276,7 +276,7 @@ kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_plac
 kvs_handler_fn large_keys_layouts, large_keys_describe, large_keys_load, large_keys_check,
     large_keys_repair;
 
-#define STORAGE_METHOD_COUNT 42u
+#define STORAGE_METHOD_COUNT 43u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 

@@ -17,12 +17,16 @@
  * waiting, its backups yield: they do not begin while another kind waits, and give way to one after
  * YIELD_MS.
  *
+ * B9: if the first page is requested with the `traced_cursor`, pages with traces come before those
+ * with items. Each is a single line; see restore/traces.h.
+ *
  * With `digest`, any replica returns one line that summarizes its contents at a given offset.
  * `kvsctl check` compares these lines. The leader writes empty records until the log has reached
  * that offset, so that every replica reaches it. */
 #include <inttypes.h>
 
 #include "api/api.h"
+#include "api/restore/traces.h"
 #include "keys/keys.h"
 #include "times.h"
 
@@ -42,6 +46,7 @@
 #define AHEAD_MAX   65536u  /* how far `at` may be beyond the current offset */
 #define KIND_DATA   'b'     /* first character of a cursor */
 #define KIND_DIGEST 'd'
+#define KIND_TRACED 't'
 
 static const struct kvs_mem_tag backup_memory = {"storage.backups"};
 
@@ -57,6 +62,8 @@ struct backup {
     struct selection *selection; /* NULL: all items */
     uint32_t is_collecting, is_page_sent, is_page_gone;
     uint32_t lost, ended; /* lost: an item was left out; ended: this page is the last one */
+    uint32_t is_traced;
+    struct trace_walk traces;
     /* Used only with `digest`, which summarizes this replica. */
     uint32_t digest, told;
     uint64_t begun_ns, items, sum, unindexed;
@@ -221,6 +228,9 @@ static int cursor_read_here(const struct backup *b, struct kvs_slice text, uint6
     char id[ID_LEN + 1];
 
     (void)snprintf(id, sizeof id, "%c%016" PRIx64 ".", b->digest ? KIND_DIGEST : KIND_DATA, b->id);
+    if (!b->digest && text.len > 0 && text.ptr[0] == KIND_TRACED) {
+        id[0] = KIND_TRACED;
+    }
     return text.len > ID_LEN && memcmp(text.ptr, id, ID_LEN) == 0 &&
            kvs_u64_parse(kvs_slice(text.ptr + ID_LEN, text.len - ID_LEN), ret_number) == 0 &&
            *ret_number > 0 && *ret_number - b->number <= 1;
@@ -246,6 +256,9 @@ static void answer_begun(const struct route *r, struct part *part, uint64_t offs
                    st.key_bytes + st.value_bytes, cursor);
     if (transaction_ms != 0) { /* T14 */
         kvs_buf_printf(&b, ",\"transaction_at\":%" PRIu64, transaction_ms);
+    }
+    if (!part->backup->digest && part_table(part)->limits.feature_level >= KVS_LEVEL_SAVED_TRACES) {
+        kvs_buf_printf(&b, ",\"traced_cursor\":\"%c%s\"", KIND_TRACED, cursor + 1);
     }
     kvs_buf_append_str(&b, "}");
     kvs_respond_buf(r->req, 201, "application/json", &b);
@@ -493,9 +506,32 @@ static void collect_lines(struct backup *b, const struct part *part)
     bytes_post(part);
 }
 
+/* Makes the next traces b->lines. Returns 0 if there are no more. */
+static int collect_traces(struct backup *b, const struct part *part)
+{
+    if (!b->is_traced || b->traces.stage == WALK_DONE) {
+        return 0;
+    }
+    kvs_buf_fini(&b->lines);
+    kvs_buf_init(&b->lines, part->svc->host, &backup_memory);
+    kvs_buf_append_str(&b->lines, TRACES_BEGIN);
+    partition_walk_traces(part->partition, &b->traces, &b->lines);
+    if (b->lines.len == strlen(TRACES_BEGIN) && !b->lines.failed && b->traces.stage == WALK_DONE) {
+        return 0;
+    }
+    traces_render_end(&b->lines, part->svc, (uint32_t)part->stream,
+                      part_table(part)->partition_count);
+    kvs_buf_append_str(&b->lines, "\n");
+    b->lost |= b->lines.failed != 0;
+    b->is_page_gone = 0;
+    b->page_end = 0;
+    bytes_post(part);
+    return 1;
+}
+
 static void turn_page(struct backup *b, const struct part *part)
 {
-    if (b->page_end == b->lines.len) {
+    if (b->page_end == b->lines.len && !collect_traces(b, part)) {
         collect_lines(b, part);
     }
     b->page_begin = b->page_end;
@@ -596,6 +632,7 @@ static void page(struct route *r, const struct table *t, struct partition *p)
     if (b != NULL && cursor_read_here(b, kvs_arg(r->req, BACKUP_CURSOR), &number)) {
         atomic_store_explicit(asked_of(r->svc, t->id), kvs_now_ms(host), memory_order_relaxed);
         if (number > b->number) {
+            b->is_traced |= number == 1 && kvs_arg(r->req, BACKUP_CURSOR).ptr[0] == KIND_TRACED;
             turn_page(b, part);
         }
     } else {

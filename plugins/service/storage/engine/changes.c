@@ -10,6 +10,7 @@
  * log and the items: it first returns the changes of items that were already copied. When there are
  * none left, it returns the next items. So the client misses no deletes, and never sees an older
  * version after a newer one. */
+#include "answers/saved.h"
 #include "following.h"
 #include "partition_private.h"
 
@@ -92,8 +93,8 @@ static void take_record(const struct change_reader *r, uint32_t kind, const stru
                                          .change_count = one->origin.change_count});
 }
 
-static int take_records(const struct kvs_batch_header *h, struct kvs_slice raw,
-                        struct change_reader *r)
+static int take_records(const struct partition *p, const struct kvs_batch_header *h,
+                        struct kvs_slice raw, struct change_reader *r)
 {
     for (uint32_t i = 0; i < h->count; i++) {
         struct version version = {h->leader_epoch, h->base_offset + i};
@@ -104,7 +105,11 @@ static int take_records(const struct kvs_batch_header *h, struct kvs_slice raw,
         }
         if (version.offset >= r->at.offset) {
             uint32_t kind = kind_of(&one, h);
+            char word[TRACE_WORD_SIZE];
 
+            if (r->take_trace != NULL && record_trace(p, &one, word)) {
+                r->take_trace(r->arg, kvs_slice(word, sizeof word));
+            }
             r->at = (struct version){version.epoch, version.offset + 1};
             if (kind != 0 && !key_is_of_note(one.key) && is_wanted(r->copied, &one)) {
                 take_record(r, kind, &one, version,
@@ -123,7 +128,7 @@ static int take_batch(struct partition *p, const struct kvs_batch_header *h,
 
     KVS_DASSERT(p->host, "C8", h->base_offset <= r->at.offset);
     if (rc == 0) {
-        rc = take_records(h, payload, r);
+        rc = take_records(p, h, payload, r);
     }
     kvs_free(p->host, &storage_batches, owned, (size_t)h->raw_size + 1);
     if (rc == 0) {

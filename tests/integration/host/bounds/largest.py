@@ -330,7 +330,13 @@ METHODS = {
 # kvs_output_memory, like those of backup.page.
 METHODS_LEFT_OUT = {"partitions.log", "partitions.kept"}
 # Methods whose requests and responses hold no items.
-OTHER_METHODS = {"procedures.prepare", "keys.layouts", "backup.pause", "backup.stop"}
+OTHER_METHODS = {
+    "procedures.prepare",
+    "keys.layouts",
+    "backup.pause",
+    "backup.stop",
+    "backup.traces",
+}
 OTHER_GROUPS = {
     "tables",
     "partitions",

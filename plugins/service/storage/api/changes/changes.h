@@ -15,6 +15,7 @@
 #ifndef STORAGE_CHANGES_H
 #define STORAGE_CHANGES_H
 
+#include "api/restore/traces.h"
 #include "api/scope.h"
 
 #define HELD_COUNT_MAX      100u
@@ -91,7 +92,7 @@ struct feed_share {
     struct feed_part **parts; /* [count] */
     int node;                 /* index of the other server in the map; -1: this server */
     uint32_t loop, count;
-    struct kvs_buf out;            /* changes as lines of JSON */
+    struct kvs_buf out;            /* changes as lines of JSON, and lines with a trace */
     size_t sifted;                 /* live_sift has seen so much of `out` */
     struct kvs_reservation memory; /* for `out`, and its copy in the response */
     uint32_t fault;                /* enum feed_fault */
@@ -138,6 +139,7 @@ struct feed {
     uint64_t clock_ms;       /* T13: the time of the archive; 0 for other clients */
     struct kvs_slice prefix; /* of the keys, unless it is live */
     struct scope scope;
+    uint32_t is_traced; /* B9: the archive asks, and servers may use traces */
     uint32_t is_live;
     struct forms forms;      /* if it is live */
     struct held_ids *held;   /* likewise, on the server that has the client */
@@ -169,6 +171,12 @@ struct feed {
     uint64_t ends_ns;
     struct kvs_buf piece; /* the page being sent */
 };
+
+/* B9: whether the response has traces. Only a plain page of one partition has a place for them. */
+static inline int feed_has_traces(const struct feed *f)
+{
+    return f->is_traced && f->form == FORM_PAGE && !f->is_lean && f->part_count == 1;
+}
 
 /* Whether this partition will be copied later. Until then, its changes are not needed. */
 static inline int feed_is_later(const struct feed_part *d)

@@ -160,6 +160,31 @@ static struct kvs_slice line_next(struct kvs_slice *lines)
 
 static const char COPIED[] = "{\"kind\":\"copied\"}\n";
 
+static int is_trace(struct kvs_slice line)
+{
+    return line.len > 0 && line.ptr[0] != '{';
+}
+
+/* B9. Readers of archives rely on its place after the changes, and on its lack of brackets. */
+static void put_traces(const struct feed *f, struct kvs_buf *b)
+{
+    struct kvs_slice lines = kvs_buf_slice(&f->shares[0].out);
+    uint64_t count = 0;
+
+    while (lines.len > 0) {
+        struct kvs_slice line = line_next(&lines);
+
+        if (is_trace(line)) {
+            kvs_buf_append_str(b, count++ == 0 ? ",\"recent\":" TRACES_BEGIN : "");
+            kvs_buf_append(b, line.ptr, line.len);
+            kvs_buf_append_str(b, " ");
+        }
+    }
+    if (count > 0) {
+        traces_render_end(b, f->svc, f->parts[0].partition, f->partition_count);
+    }
+}
+
 enum page_part { PART_JSON, PART_VALUES };
 
 /* Writes the lines as the members of a JSON array, or the values that follow in the lean form. */
@@ -168,6 +193,9 @@ static void put_part(struct kvs_buf *b, struct kvs_slice lines, enum page_part p
     while (lines.len > 0) {
         struct kvs_slice value = lean_value_take(&lines), json = line_next(&lines);
 
+        if (is_trace(json)) {
+            continue;
+        }
         if (part == PART_JSON) {
             kvs_json_comma(b);
             kvs_buf_append(b, json.ptr, json.len);
@@ -190,7 +218,11 @@ static void put_page(const struct feed *f, struct kvs_buf *b, const char *next)
         put_part(b, kvs_buf_slice(&f->shares[i].out), PART_JSON);
     }
     put_part(b, kvs_slice_str(f->has_copied && !f->is_live ? COPIED : ""), PART_JSON);
-    kvs_buf_printf(b, "]%s,\"next\":\"%s\"}\n",
+    kvs_buf_append_str(b, "]");
+    if (feed_has_traces(f) && f->share_count > 0) {
+        put_traces(f, b);
+    }
+    kvs_buf_printf(b, "%s,\"next\":\"%s\"}\n",
                    f->is_live && f->copying == f->part_count ? ",\"ready\":true" : "", next);
     for (uint32_t i = 0; f->is_lean && i < f->share_count; i++) {
         put_part(b, kvs_buf_slice(&f->shares[i].out), PART_VALUES);

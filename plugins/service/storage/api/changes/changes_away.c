@@ -28,6 +28,7 @@
 #define LEAN         4u  /* the lines may have the lean form; servers of 0.10.0 ignore this flag */
 #define SCOPED       8u  /* it is live, or for one partition key */
 #define PLACES       16u /* see feed.is_placing; servers of 0.10.0 ignore this flag */
+#define TRACED       32u /* B9: the lines include traces */
 #define VERSION_SIZE 12u /* epoch and offset */
 #define ANSWER_MS    10000u /* how long a response may take, in addition to the time to wait */
 
@@ -157,7 +158,8 @@ static void encode(const struct feed_call *c, uint64_t wait_ms, struct kvs_buf *
 
     kvs_buf_u8(b, VERSION);
     kvs_buf_u8(b, (f->values ? VALUES : 0) | (c->copies ? COPIES : 0) | (f->is_lean ? LEAN : 0) |
-                      (is_scoped ? SCOPED : 0) | (f->is_placing ? PLACES : 0));
+                      (is_scoped ? SCOPED : 0) | (f->is_placing ? PLACES : 0) |
+                      (feed_has_traces(f) ? TRACED : 0));
     kvs_buf_u16(b, 0);
     kvs_buf_u32(b, f->table_id);
     kvs_buf_u64(b, f->share_bytes);
@@ -308,6 +310,7 @@ static int take_request(struct feed *f, const struct table **ret_t)
     f->values = (flags & VALUES) != 0;
     f->is_lean = (flags & LEAN) != 0;
     f->is_placing = (flags & PLACES) != 0;
+    f->is_traced = (flags & TRACED) != 0;
     f->table_id = kvs_read_u32(&in);
     f->max_bytes = kvs_read_u64(&in);
     f->until_ns = f->req->start_ns + kvs_read_u32(&in) * UINT64_C(1000000);

@@ -231,6 +231,7 @@ void items_changes(void *self, struct kvs_request *req)
     }
     f = feed_new(s, req, t);
     f->clock_ms = kvs_arg_given(req, CHANGES_CLOCK) ? req->args[CHANGES_CLOCK].u : 0;
+    f->is_traced = f->clock_ms != 0 && t->limits.feature_level >= KVS_LEVEL_SAVED_TRACES;
     if (kvs_arg_given(req, CHANGES_PREFIX)) {
         f->prefix = kvs_arg(req, CHANGES_PREFIX);
     }

@@ -104,6 +104,14 @@ static void take(void *arg, const struct log_change *c)
     }
 }
 
+static void take_trace(void *arg, struct kvs_slice word)
+{
+    struct taker *k = arg;
+
+    kvs_buf_append(&k->share->out, word.ptr, word.len - 1);
+    kvs_buf_append_str(&k->share->out, "\n");
+}
+
 static int is_silent(const struct storage *s, const struct part *part)
 {
     return partition_role(part->partition) == PARTITION_LEADER
@@ -187,6 +195,7 @@ static void taker_begin(struct taker *k, struct feed_share *sh, const struct fee
                                    .room = sh->room,
                                    .is_within_unit = sh->is_within_unit,
                                    .take = take,
+                                   .take_trace = feed_has_traces(sh->feed) ? take_trace : NULL,
                                    .arg = k}};
     live_begin(&k->judge, sh, p, &k->reader);
 }
@@ -464,9 +473,20 @@ static void wait_for_turn(struct feed_share *sh)
 /* Called when no more is read of a partition. If that is within a unit, its last change says so. */
 static void unit_leave(struct feed_share *sh)
 {
-    if (sh->is_within_unit && sh->out.len > sh->unit_at && !sh->out.failed) {
-        sh->out.len -= strlen("}\n");
-        kvs_buf_append_str(&sh->out, ",\"continued\":true}\n");
+    static const char MARK[] = ",\"continued\":true";
+    struct kvs_buf *b = &sh->out;
+    size_t at = sh->is_within_unit && !b->failed ? b->len : 0;
+
+    while (at > sh->unit_at && b->ptr[at - 2] != '}') {
+        at -= TRACE_WORD_SIZE;
+    }
+    if (at > sh->unit_at) {
+        at -= strlen("}\n");
+        if (kvs_buf_reserve(b, strlen(MARK)) != NULL) {
+            memmove(b->ptr + at + strlen(MARK), b->ptr + at, b->len - at);
+            memcpy(b->ptr + at, MARK, sizeof MARK - 1);
+            b->len += strlen(MARK);
+        }
         fail(sh, sh->out.failed ? FEED_NO_MEMORY : FEED_OK);
     }
     sh->is_within_unit = 0;

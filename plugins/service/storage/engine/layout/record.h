@@ -17,8 +17,8 @@
  *           (answers/results.h)
  *   REPLY   u64 sender; varint floor; varint number; the response of a procedure. From feature
  *           level 6. In a snapshot, the number 0 gives only the floor
- *   TRACES  any number of: u64 hash; u32 number; u32 second (answers/traces.c). Only in
- *           snapshots, from feature level 11
+ *   TRACES  any number of: u64 hash; u32 number; u32 second (answers/traces.c). In
+ *           snapshots from feature level 11, and in the log of a restored table from level 12
  *
  * Journals of format 1 identify items by their key alone, and their ANSWER records have no expiry:
  * see former.c. Snapshots mark the ANSWER records that come from such a journal with a flag. Those
