@@ -3,10 +3,10 @@
  * Decides which transactions a restore takes; see limits.h. */
 #include "backup/limits.h"
 
-#define RAGGED_MS 60000u /* so far apart may the ends of healthy archives be */
-
 #include "kvs/hashing.h"
 #include "table_sets.h"
+
+#define RAGGED_MS 60000u /* so far apart may the ends of healthy archives be */
 
 #define NEVER    UINT64_MAX
 #define KEY_SIZE 17u
