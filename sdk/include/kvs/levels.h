@@ -25,6 +25,6 @@
 #define KVS_LEVEL_PAUSES        12u /* a backup must pause transactions, or say that it need not */
 #define KVS_LEVEL_POSITIONS     12u /* a consistent read can say since when nothing has changed */
 #define KVS_LEVEL_PRECEDENCE    12u /* transactions take turns when memory is short */
-#define KVS_LEVEL_SAVED_TRACES  12u /* backups have traces, and so has the log of a restored table */
+#define KVS_LEVEL_SAVED_TRACES  12u /* backups and the logs of restored tables have traces */
 
 #endif
