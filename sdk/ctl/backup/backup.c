@@ -160,12 +160,12 @@ static void name_files(struct backup *b)
     b->id = keys_given(ctl) == NULL ? "" : textf(ctl, "%016" PRIx64, id);
     b->file_count = 2 * b->pull.table_count;
     b->files = kvs_arena_alloc(&ctl->arena, b->file_count * sizeof *b->files);
-    for (size_t i = 0; i < b->file_count; i++) {
-        const char *name = b->pull.tables[i % b->pull.table_count].name;
+    for (size_t i = 0; i < b->pull.table_count; i++) {
+        struct file *traces = &b->files[b->pull.table_count + i];
 
-        b->files[i] = i < b->pull.table_count ? file_of_table(ctl, b->folder, b->id, name)
-                                              : file_of_traces(ctl, b->folder, b->id, name);
-        b->files[i].end = 0;
+        b->files[i] = file_of_table(ctl, b->folder, b->id, b->pull.tables[i].name);
+        *traces = file_of_traces(ctl, b->folder, b->id, b->pull.tables[i].name);
+        b->files[i].end = traces->end = 0;
     }
 }
 
@@ -193,7 +193,8 @@ static enum outcome settle_files(struct backup *b)
     struct ctl *ctl = b->ctl;
 
     for (size_t i = 0; i < b->file_count && !interrupted; i++) {
-        const struct pull_table *t = &b->pull.tables[i % b->pull.table_count];
+        int has_items = i < b->pull.table_count;
+        const struct pull_table *t = &b->pull.tables[has_items ? i : i - b->pull.table_count];
         struct file file = b->files[i];
         const char *wrong;
 
@@ -206,7 +207,7 @@ static enum outcome settle_files(struct backup *b)
             return cannot_write(b, i, errno);
         }
         live(ctl, textf(ctl, "%s  verifying what was written", t->name));
-        wrong = file_check(ctl, &file, i < b->pull.table_count ? &t->sum : &t->traces, 0, NULL);
+        wrong = file_check(ctl, &file, has_items ? &t->sum : &t->traces, 0, NULL);
         if (wrong != NULL && !interrupted) {
             return fail(ctl, REFUSED, "%s", wrong);
         }
