@@ -34,15 +34,18 @@ install_packages() {
     install_missing "${names[@]}"
 }
 
-# The tables with a type of the Python client need pydantic 2.10. Debian 12 has only version 1.
+# The tables with a type of the Python client need pydantic 2.10, but Debian 12 has only version 1. The tests of such
+# tables add this folder to the path of the system's Python.
+export KVS_PYDANTIC=${XDG_CACHE_HOME:-$HOME/.cache}/kvs/pydantic/modules
 install_pydantic() {
-    local version dir
-    ! PYTHONPATH=sdk/python python3 -B -c 'import kvs; kvs.connect().table("t", int)' 2>/dev/null || return 0
-    version=$(python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])')
-    dir=${XDG_CACHE_HOME:-$HOME/.cache}/kvs/pydantic-$version
-    [ -d "$dir" ] || micromamba create -qy -p "$dir" -c conda-forge "python=$version" 'pydantic>=2.10' >/dev/null ||
-        say "without pydantic 2.10, or micromamba to install it, Python's tables with a type are not tested"
-    export PYTHONPATH=$dir/lib/python$version/site-packages
+    local version prefix=${KVS_PYDANTIC%/*}
+    [ ! -d "$KVS_PYDANTIC" ] || return 0
+    version=$(/usr/bin/python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])')
+    if micromamba create -qy -p "$prefix" -c conda-forge "python=$version" 'pydantic>=2.10' >/dev/null 2>&1; then
+        ln -s "lib/python$version/site-packages" "$KVS_PYDANTIC"
+    else
+        say "micromamba is missing or could not install pydantic, which some tests of the Python client need"
+    fi
 }
 
 install_for_tests() {

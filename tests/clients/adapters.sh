@@ -8,7 +8,7 @@
 #   for name in "${clients[@]}"; do if adapter_of "$name"; then "${adapter[@]}"; else echo "$why"; fi; done
 here=$source_dir/tests/clients
 clients=(c cxx python asyncio javascript fetch java)
-export PYTHONPATH=$source_dir/sdk/python${PYTHONPATH:+:$PYTHONPATH} PYTHONDONTWRITEBYTECODE=1
+export PYTHONPATH=$source_dir/sdk/python${KVS_PYDANTIC:+:$KVS_PYDANTIC} PYTHONDONTWRITEBYTECODE=1
 
 # Sets `adapter`, and `suite` to options of suite.py. Returns 1 if something is not installed; `why` says what.
 adapter_of() { # NAME

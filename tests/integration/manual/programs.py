@@ -41,10 +41,9 @@ blocks = re.findall(r"(?s)```python\n(.*?)```", (sdk / f"manual/{page}.md").read
 assert blocks
 for block in blocks:
     assert any(indent(block, pad) in program.read_text() for pad in ("", "    ")), block
-# packaging/dev provides pydantic for the Python on the PATH.
-folders = [str(sdk / "python"), *filter(None, [os.environ.get("PYTHONPATH")])]
+folders = [str(sdk / "python"), *filter(None, [os.environ.get("KVS_PYDANTIC")])]
 env = os.environ | {"PYTHONPATH": os.pathsep.join(folders)}
 done = subprocess.run(
-    ["python3", "-B", program, url], env=env, capture_output=True, text=True
+    [sys.executable, "-B", program, url], env=env, capture_output=True, text=True
 )
 assert (done.stdout, done.stderr) == (printed, ""), done.stdout + done.stderr
