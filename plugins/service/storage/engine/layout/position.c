@@ -102,6 +102,18 @@ struct decimal {
     char digits[NUMBER_DIGITS_MAX];
 };
 
+/* The text is part of a document, so it is no C string. Stops when the result is too large. */
+static int64_t exponent_read(const char *at)
+{
+    int is_negative = *at == '-';
+    int64_t n = 0;
+
+    for (at += is_negative || *at == '+'; is_digit(*at) && n < INT32_MAX; at++) {
+        n = n * 10 + (*at - '0');
+    }
+    return is_negative ? -n : n;
+}
+
 /* Returns 0 if it has too many digits, or an exponent that is too large. */
 static int decimal_read(const char *at, struct decimal *ret)
 {
@@ -130,9 +142,7 @@ static int decimal_read(const char *at, struct decimal *ret)
         }
     }
     if (*at == 'e' || *at == 'E') {
-        long long more = strtoll(at + 1, NULL, 10);
-
-        exponent += more > INT32_MAX ? INT32_MAX : more < INT32_MIN ? INT32_MIN : more;
+        exponent += exponent_read(at + 1);
     }
     ret->exponent = ret->count == 0 ? 0 : (int)(exponent % (EXPONENT_MAX + 1));
     return ret->count == 0 || ret->exponent == exponent;
