@@ -65,6 +65,7 @@ struct holds {
     uint64_t bucket_count, hold_count;
     uint64_t number, front_number; /* of the holder that is last in the order, and the first */
     uint32_t impatience;           /* rises with each wait that is given up; falls with each turn */
+    uint32_t queue_cut; /* the number of turns until queues may have their full length again */
     struct holder_list notes, claims; /* the oldest first */
     uint32_t counts[HOLDER_KINDS];
 };

@@ -11,9 +11,11 @@
  * that arrives goes first. */
 #include "holds/holders.h"
 
-#define QUEUE_MAX     2048u /* writers of one item; each one walks past the others */
-#define STANDING_MS   200u  /* a younger queue is always served in its order */
-#define RIVALS_SOUGHT 8u    /* at so many held items; each means a walk through the operations */
+#define QUEUE_MAX       2048u /* writers of one item; each one walks past the others */
+#define QUEUE_MIN       128u  /* the limit after an overload */
+#define TURNS_PER_PLACE 8u    /* by which that limit grows */
+#define STANDING_MS     200u  /* a younger queue is always served in its order */
+#define RIVALS_SOUGHT   8u    /* at so many held items; each means a walk through the operations */
 /* A wait that is given up outweighs so many turns, and four of them change the order. */
 #define GIVEN_UP_WEIGHT 8u
 #define IMPATIENT       (4u * GIVEN_UP_WEIGHT)
@@ -198,6 +200,7 @@ static int turn_give(struct partition *p, struct holder *h)
         return 0;
     }
     p->holds->impatience -= p->holds->impatience > 0;
+    p->holds->queue_cut -= p->holds->queue_cut > 0;
     p->holds->counts[HOLDER_WRITER]--;
     p->holds->counts[HOLDER_RESERVATION]++;
     h->kind = HOLDER_RESERVATION;
@@ -463,7 +466,12 @@ static enum hold_turn queue_join(struct partition *p, struct hold_wait *w,
     enum hold_turn turn;
     struct holder *h;
 
-    if (q.length >= QUEUE_MAX + (goes_first ? QUEUE_MAX : 0)) {
+    /* Under overload, a long queue only costs time that the turns need. Its limit grows again with
+     * the turns, so that a constant number of callers ends up waiting in order. */
+    if (goes_first || q.length >= QUEUE_MAX) {
+        p->holds->queue_cut = (QUEUE_MAX - QUEUE_MIN) * TURNS_PER_PLACE;
+    }
+    if (q.length >= QUEUE_MAX - p->holds->queue_cut / TURNS_PER_PLACE) {
         return turn_missed(p, w, obstacle);
     }
     turn = turn_later(p, w, obstacle, like, holds);
