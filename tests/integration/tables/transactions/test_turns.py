@@ -5,6 +5,7 @@ import select
 import socket
 import statistics
 import threading
+import time
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
@@ -82,6 +83,16 @@ def test_a_repeated_request_shares_the_turn_of_the_first(server, send):
     first, links["a"] = links["a"], send("POST", reserving("a"), [GET])
     release(server, "holder")
     assert first.answer().status == 200
+    assert turns(server, links) == "abc"
+
+
+def test_a_repeated_request_keeps_the_turn_of_one_that_was_given_up(server, send):
+    server.must("POST", reserving("holder"), [GET])
+    links = {owner: send("POST", reserving(owner), [GET]) for owner in "abc"}
+    first, links["a"] = links["a"], send("POST", reserving("a"), [GET])
+    first.vanish()
+    time.sleep(0.6)  # the server looks for clients that have left every 250 ms
+    release(server, "holder")
     assert turns(server, links) == "abc"
 
 

@@ -294,9 +294,11 @@ static void turn_pass(struct party *party)
     uint32_t flags = has_level(c, KVS_LEVEL_PRECEDENCE) ? STEP_IS_GIVEN_UP : 0;
 
     trouble_note(c, TROUBLE_COLLISION);
-    party->may_hold = 0;
-    message_tell(c->route.svc,
-                 &(struct step_head){STEP_ABORT, party->to, 0, c->reservation, 0, flags});
+    for (struct party *held = c->attempt.parties; held <= party; held++) {
+        held->may_hold = 0;
+        message_tell(c->route.svc,
+                     &(struct step_head){STEP_ABORT, held->to, 0, c->reservation, 0, flags});
+    }
 }
 
 static void on_reserved(struct message *m, int rc)

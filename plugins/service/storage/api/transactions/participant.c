@@ -308,7 +308,9 @@ static void step_apply(struct step *st, struct partition *p)
 static void step_abort(struct step *st, struct partition *p)
 {
     if ((st->head.flags & STEP_IS_GIVEN_UP) != 0) {
-        partition_given_up(p);
+        partition_turn_pass(p, st->head.reservation);
+        reply_only(st, REPLY_DONE);
+        return;
     }
     partition_release(p, st->head.attempt, 0);
     partition_release(p, st->head.reservation, 0);

@@ -75,8 +75,9 @@ void partition_release(struct partition *p, uint64_t owner, uint64_t keep_ms);
 /* Precedes the release by a client. If the owner has nothing, its request to reserve may still be
  * on its way, and is refused when it arrives. */
 void partition_release_expect(struct partition *p, uint64_t owner);
-/* A transaction has got its turn after its caller had given up. */
-void partition_given_up(struct partition *p);
+/* A request has got its turn after its caller had given up. Ends only one reservation of the owner,
+ * since a repetition of the request has another. */
+void partition_turn_pass(struct partition *p, uint64_t owner);
 
 /* Called periodically. Ends the reservations and waits that are over. */
 void partition_holds_upkeep(struct partition *p);

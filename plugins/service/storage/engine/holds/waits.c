@@ -274,10 +274,20 @@ void holder_end(struct partition *p, struct holder *h)
     holder_discard(p, h);
 }
 
-void partition_given_up(struct partition *p)
+static void given_up_note(struct partition *p)
 {
     if (p->holds != NULL && p->holds->impatience < 2 * IMPATIENT) {
         p->holds->impatience += GIVEN_UP_WEIGHT;
+    }
+}
+
+void partition_turn_pass(struct partition *p, uint64_t owner)
+{
+    struct holder *h = holder_find(p, HOLDER_RESERVATION, owner);
+
+    if (h != NULL) {
+        given_up_note(p);
+        holder_end(p, h);
     }
 }
 
@@ -306,7 +316,7 @@ void partition_release(struct partition *p, uint64_t owner, uint64_t keep_ms)
         next = hold_next(next);
         if (stops_waiting) {
             h->wait->is_released = 1;
-            partition_given_up(p);
+            given_up_note(p);
         }
         if (is_own && h->kind == HOLDER_RESERVATION && keep_ms != 0) {
             h->due_ns = kvs_mono_ns(p->host) + keep_ms * NS_PER_MS;
