@@ -51,7 +51,7 @@ new.restore(archive.where, "--settings", "--tokens", "--dry-run")
 check(new.is_new(), "a refused restore or a dry run has written something")
 
 new.send("POST", "/v1/tokens", {"name": "twin", "role": "viewer"}, 201)
-new.restore(archive.where, "--settings", "--tokens", "--at", before, says="token twin is left out")
+new.restore(archive.where, "--settings", "--tokens", "--at", before, "--lose", "tokens", says="token twin is left out")
 check(new.settings() == settings, f"the settings differ: {new.settings()}")
 got = new.tokens()
 check(got.pop("twin")["role"] == "viewer", "a token of the new cluster was replaced")
@@ -65,7 +65,7 @@ shortly("the new cluster writes to the same archive", lambda: len(archive.files(
 new.send("DELETE", "/v1/tokens/shop", status=204)
 new.send("PATCH", "/v1/configuration", {"default_partitions": 5})
 new.restore(archive.where, "--tokens", "--no-tables", status=2, says=f"--cluster {old_id}  # another cluster; archived at 2")
-new.restore(archive.where, "--tokens", "--no-tables", "--cluster", old_id)
+new.restore(archive.where, "--tokens", "--no-tables", "--cluster", old_id, status=1, says="add --lose tokens")
 check(new.tokens()["shop"] == tokens["shop"] and new.settings()["default_partitions"][0] == 5, "--tokens alone")
 
 # A rebuild loses the tokens, but not those in the archive. One that is then restored and deleted stays deleted.
