@@ -16,8 +16,9 @@
  * - A queue is served in its order. But while it loses requests, because callers give up or are
  *   refused, it is served from both ends alternately. Its oldest callers may be about to give up,
  *   and its newest are not, whatever their patience is.
- * - The oldest request is refused once the queue has BACKLOG_NS of work for each thread, and any
- *   request after WAIT_MS. That is all that is left to do when an overload ends.
+ * - A request is refused after WAIT_MS, which is all that is left to do when an overload ends; and
+ *   the oldest one if the queue is full. The cost decides no refusal, since one pause of the
+ *   process can make it far too high.
  *
  * The cost is the time of the handler, of the tasks that call kvs_charge, and of the calls that
  * these make within the process. Other work is not seen, which only makes a lane admit more. */
@@ -35,8 +36,8 @@
 #define SERVING_NS  (10u * NS_PER_MS)
 #define WAITING_NS  (100u * NS_PER_MS)
 #define PERIOD_NS   (500u * NS_PER_MS)
-#define STANDING_NS (200u * NS_PER_MS) /* a younger queue is always served in its order */
-#define BACKLOG_NS  (2000u * NS_PER_MS)
+#define STANDING_NS (200u * NS_PER_MS)  /* a younger queue is always served in its order */
+#define LOSING_NS   (2000u * NS_PER_MS) /* so long after a loss, both ends are served */
 #define WAIT_MS     3000u
 #define WAITING_MAX 4096u /* in a lane of all loops together; each may occupy a connection */
 #define TICK_MS     1u
@@ -269,7 +270,7 @@ static void next_admit(struct kvs__lane *l)
     uint64_t now_ns = kvs__mono_ns();
 
     l->takes_newest =
-        !l->takes_newest && now_ns - w->since_ns > STANDING_NS && now_ns - l->lost_ns < BACKLOG_NS;
+        !l->takes_newest && now_ns - w->since_ns > STANDING_NS && now_ns - l->lost_ns < LOSING_NS;
     if (l->takes_newest) {
         w = TAILQ_LAST(&l->waiters, waiters);
     }
@@ -358,12 +359,6 @@ static void on_resume(struct kvs_wait *wait, uint32_t why)
     kvs__request_complete(req);
 }
 
-static int is_overfull(const struct kvs__lane *l)
-{
-    return l->waiting_count > 1 && (l->waiting_count > WAITING_MAX / kvs__loop_count() ||
-                                    l->waiting_count * l->cost_ns > BACKLOG_NS);
-}
-
 static void waiter_add(struct kvs__lane *l, const struct kvs_host *host, struct kvs_request *req)
 {
     struct waiter *w = kvs_arena_xcalloc(&req->arena, sizeof *w);
@@ -384,7 +379,7 @@ static void waiter_add(struct kvs__lane *l, const struct kvs_host *host, struct 
     TAILQ_INSERT_TAIL(&l->waiters, w, link);
     kvs_suspend(host, req, &w->wait, WAIT_MS);
     kvs__metric_add(queued, 1);
-    while (is_overfull(l)) {
+    if (l->waiting_count > WAITING_MAX / kvs__loop_count()) {
         struct waiter *oldest = TAILQ_FIRST(&l->waiters);
 
         waiter_remove(oldest);

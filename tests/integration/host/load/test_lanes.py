@@ -6,7 +6,7 @@ import kinds
 from callers import Call, Callers
 from harness import Cluster, until
 
-QUEUED, SHED = "kvs_requests_queued_total", "kvs_requests_shed_total"
+QUEUED = "kvs_requests_queued_total"
 
 
 def outcomes_of(*crowds):
@@ -70,16 +70,18 @@ def test_a_redis_write_before_a_close_outlasts_an_overload(source, build):
     with Cluster(1, "node.threads=1", version=version, transports=["resp"]) as c:
         server = c.servers[0]
         c.wait_level()
-        own = server.redis()
-        for _ in range(50):
-            own(*slow)
         with Callers(server, "resp", lambda _: Call([kinds.redis(*slow)])) as crowd:
+            until("a script runs", lambda: crowd.rate(1, 0.1))
             writers = [server.redis() for _ in range(20)]
-            for i in range(600):
+            # A request is refused after three seconds. These take six.
+            for _ in range(int(6 * (rate := crowd.rate(2, 1)))):
                 crowd.begin()
                 crowd.poll(0)
-                if 100 <= i < 120:
-                    writers[i - 100].send("SET", f"{{a}}k{i}", 1)
-                    writers[i - 100].sock.shutdown(socket.SHUT_WR)
+            for i, writer in enumerate(writers):
+                writer.send("SET", f"{{a}}k{i}", 1)
+                writer.sock.shutdown(socket.SHUT_WR)
+            for _ in range(int(rate)):
+                crowd.begin()
+                crowd.poll(0)
             assert {writer.read() for writer in writers} == {"OK"}
-            assert server.metric(SHED) > 0
+            assert server.metric(QUEUED) > 0
