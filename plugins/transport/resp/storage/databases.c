@@ -27,6 +27,8 @@ static void namings_take(struct hub *hub, struct kvs_slice bytes)
         has_changed |= naming != l->naming;
         l->is_new = naming != l->naming && !is_first;
         l->must_inherit |= l->is_new && hub->loop == 0 && database != 0;
+        /* One look is enough. Writes wait for it, and it waits for scripts in database 0. */
+        l->is_new &= l->naming != 0 || !l->is_looked_up;
         l->naming = naming;
         l->is_looked_up = 0;
         if (l->must_inherit && naming != 0) {
