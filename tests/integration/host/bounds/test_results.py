@@ -87,7 +87,7 @@ def test_retry_executes_what_had_no_memory(server, table, stack):
     stack.close()
     until("they have left", lambda: server.metric(RESERVED) == 0)
     assert set(statuses(server, batch, key=name)) <= {200, 201, 204}
-    assert table.get(name).value == "100"
+    assert table.get(name).value == 100
 
 
 def test_client_reads_more_than_one_response_can_have(table):
