@@ -390,6 +390,13 @@ struct kvs_slice secondary_decode(uint32_t type, struct kvs_slice encoded, char 
     return kvs_slice_str(buf);
 }
 
+/* Whether it is one of 64 bits. A double from 2^63 on has no fraction. */
+static int is_integer(double d)
+{
+    /* NOLINTNEXTLINE: exact equality is intended */
+    return d >= -0x1p63 && d < 0x1p64 && (d >= 0x1p63 || d == (double)(int64_t)d);
+}
+
 struct kvs_slice secondary_number_renew(struct kvs_slice stored, char room[INDEX_NUMBER_SIZE_MAX])
 {
     char text[NUMBER_TEXT_SIZE] = "";
@@ -405,8 +412,7 @@ struct kvs_slice secondary_number_renew(struct kvs_slice stored, char room[INDEX
         return stored;
     }
     d = decode_number(stored.ptr, &rest);
-    /* NOLINTNEXTLINE: exact equality is intended */
-    if ((d >= -0x1p63 && d < 0x1p64 && d == floor(d)) || decimal_print(d, text).ptr != NULL) {
+    if (is_integer(d) || decimal_print(d, text).ptr != NULL) {
         return stored;
     }
     len = secondary_encode_number(secondary_decode(SECONDARY_NUMBER, stored, text).ptr, room);
