@@ -24,6 +24,11 @@ def test_batches_do_not_wait_for_each_other_on_two_servers(source, build):
     puts = [dict(op="put", key=f"k{i:04}", json={"n": "x" * 5}) for i in range(1100)]
     batch = kinds.http("POST", "/v1/tables/t/batch", puts)
     with Cluster(2, "node.threads=1", version=(source, build)) as c:
+        c.wait_for_all("is ready", lambda s: s.ask("GET", "/readyz")[0] == 200)
+        until(
+            "both are known",
+            lambda: len(c.any().must("GET", "/v1/nodes")["nodes"]) == 2,
+        )
         c.create("t", partitions=2, replication_factor=1)
         until("two lead", lambda: len({p["leader"] for p in c.partitions("t")}) == 2)
         crowds = [Callers(s, "rest", lambda _: Call([batch])) for s in c.servers]
