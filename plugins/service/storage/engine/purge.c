@@ -14,7 +14,7 @@
 #include "partition_private.h"
 
 #define PURGE_WORK 512u /* default for the work in one round */
-#define LOOK_AHEAD 8u   /* records; their versions have left the cache during the commit */
+#define LOOK_AHEAD 7u   /* records; their versions have left the cache during the commit */
 
 /* Removes a deleted item, unless it was written again in the meantime. */
 static void bury(struct partition *p, struct item *it)
@@ -28,7 +28,7 @@ static void bury(struct partition *p, struct item *it)
 
 static void purge_one(struct partition *p)
 {
-    struct pending e = *pending_at(p, p->purged);
+    const struct pending e = offsets_purge_next(p);
 
     if (p->purged + LOOK_AHEAD < p->hw) {
         const struct pending *ahead = pending_at(p, p->purged + LOOK_AHEAD);
@@ -39,7 +39,6 @@ static void purge_one(struct partition *p)
             slabs_prefetch(ahead->previous);
         }
     }
-    p->purged++;
     p->work += e.item != NULL;
     if (e.answer != NULL) {
         answer_committed(p, e.answer);

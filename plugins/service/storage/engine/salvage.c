@@ -50,7 +50,8 @@ int partition_skip_lost(struct partition *p, uint32_t epoch)
         units_truncate(p, 0);
         cache_cut(p, 0);
         p->conf.leader_epoch = epoch;
-        p->leo = p->hw = p->purged = p->durable = p->recover_end;
+        offsets_reset(p, p->recover_end);
+        offsets_set_durable(p, p->leo);
     }
     return rc;
 }
