@@ -71,11 +71,7 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
     record_put(&b->buf, &r);
     b->append.count++;
     b->expires = 1;
-    if (p->procedures != NULL) {
-        procedures_tell_removed(p, it);
-        procedures_tell_change(p, KVS_CAUSE_REMOVED, it, NULL);
-        procedures_rely(p, p->leo - 1);
-    }
+    event_item_removed(p, it);
     p->written++;
     return 0;
 }

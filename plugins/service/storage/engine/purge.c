@@ -40,16 +40,8 @@ static void purge_one(struct partition *p)
         }
     }
     p->work += e.item != NULL;
-    if (e.answer != NULL) {
-        answer_committed(p, e.answer);
-    }
-    if (KVS_UNLIKELY(p->watches.count > 0)) {
-        watches_pass(p, &e);
-    }
+    event_purging(p, &e);
     if (e.previous != NULL) {
-        if (KVS_UNLIKELY(p->copy.state != COPY_NONE)) {
-            copy_rescue(p, e.previous);
-        }
         p->work += item_value_len(e.previous) / WRITE_WORK_SIZE;
         item_drop(p, e.previous);
     }

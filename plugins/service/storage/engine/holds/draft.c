@@ -130,10 +130,7 @@ void draft_undo(struct partition *p, const struct draft *d)
 
 void draft_keep(struct partition *p, const struct draft *d)
 {
-    if (p->procedures != NULL) {
-        procedures_tell_writes(p, d->leo);
-        procedures_rely(p, d->leo);
-    }
+    event_write_kept(p, d->leo);
     post_growth(p);
 }
 

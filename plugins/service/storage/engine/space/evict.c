@@ -145,7 +145,7 @@ static uint32_t evict(struct partition *p, struct need need, uint32_t max)
     struct need ample = {need.items + spare, need.bytes + (p->key_bytes + p->value_bytes) / 100};
     uint32_t n = 0, before;
 
-    procedures_wake(p);
+    event_evicting(p);
     do {
         struct batch *b = removals_open(p);
         struct choice c = {.p = p, .wanted = is_crowded(p, need) ? 1 : spare};
