@@ -14,7 +14,7 @@
 
 #include "fuzz_world.h"
 #include "kvs/method.h"
-#include "replay.h"
+#include "recovery/replay.h"
 #include "wal_private.h"
 
 const struct kvs_plugin *kvs_plugin_entry(void);

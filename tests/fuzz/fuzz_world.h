@@ -11,7 +11,7 @@
 
 #include "kvs/mock.h"
 #include "partition.h"
-#include "replay.h"
+#include "recovery/replay.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -40,8 +40,8 @@
 #include "kvs/service.h"
 #include "kvs/support.h"
 #include "map.h"
+#include "operations/skew.h"
 #include "outgrown.h"
-#include "space/skew.h"
 
 #define STORAGE_LOOP_MAX   64u
 #define CLUSTER_SECRET_LEN 32u

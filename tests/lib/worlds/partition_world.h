@@ -10,7 +10,7 @@
 #include "kvs/method.h"
 #include "kvs/mock.h"
 #include "partition.h"
-#include "replay.h"
+#include "recovery/replay.h"
 
 #define NO_PARTITION_KEY kvs_slice(NULL, 0)
 

@@ -6,8 +6,8 @@
 
 #include "api/api.h"
 #include "cluster.h"
+#include "features/divide.h"
 #include "machine/state.h"
-#include "split/divide.h"
 
 #define TABLE_IDS_MAX 256u
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "following.h"
+#include "features/following.h"
 #include "partition_world.h"
 
 #define OPS      4u

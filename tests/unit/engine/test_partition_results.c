@@ -8,11 +8,11 @@
 
 #include <cmocka.h>
 
-#include "answers/results.h"
 #include "kvs/hashing.h"
+#include "operations/answers/results.h"
+#include "operations/skew.h"
 #include "partition_world.h"
 #include "redis_slots.h"
-#include "space/skew.h"
 
 #define OPS_MAX 300u
 #define SEED    77u

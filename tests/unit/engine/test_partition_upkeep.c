@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "calls/calls.h"
+#include "features/procedures/calls.h"
 #include "partition_world.h"
 
 #define STEP 64u

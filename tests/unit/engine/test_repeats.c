@@ -3,8 +3,8 @@
  * Calls that are sent again, on three replicas under any schedule: attempts are late or lose their
  * responses, leaders change, replicas crash and are rebuilt, senders give up and are forgotten.
  * Each call takes effect at most once, and every response tells what it has done. */
+#include "features/procedures/procedures.h"
 #include "replica_logs.h"
-#include "transaction.h"
 
 #define SENDERS       3u
 #define JOBS          300u

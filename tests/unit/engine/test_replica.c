@@ -3,9 +3,9 @@
  * The log of a partition on three replicas, under any schedule: one leader at a time writes, others
  * fetch, leaders change, nodes crash, recover and are rebuilt, journals are slow or full, snapshots
  * are taken. */
-#include "holds/steps.h"
+#include "features/procedures/procedures.h"
+#include "features/transactions/steps.h"
 #include "replica_logs.h"
-#include "transaction.h"
 
 /* ---- random schedules ------------------------------------------------------------------------ */
 

@@ -10,7 +10,7 @@
  * reserve that room. Otherwise smaller writes would keep a large one waiting. If a turn ends in
  * vain, as when replicas are down, no write waits until memory is freed again. */
 #include "api/api.h"
-#include "space/clean.h"
+#include "features/clean.h"
 
 #define LOOK_MS   5u
 #define WOKEN_MAX 256u /* at a time */

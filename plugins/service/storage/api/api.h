@@ -5,7 +5,7 @@
 #define STORAGE_API_H
 
 #include "api/lean.h"
-#include "following.h"
+#include "features/following.h"
 #include "kvs/levels.h"
 #include "reach/reach.h"
 

@@ -27,8 +27,8 @@
 
 #include "api/api.h"
 #include "api/restore/traces.h"
-#include "keys/keys.h"
-#include "times.h"
+#include "features/keys/keys.h"
+#include "features/transactions/times.h"
 
 #define PAGE_BYTES (256u << 10) /* approximate size of a page */
 /* If more lines have piled up, a page ends with the line that reaches this size. */

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 
 #include "api/api.h"
+#include "features/transactions/times.h"
 #include "kvs/levels.h"
-#include "times.h"
 
 #define PAUSE_NS (PAUSE_MS * UINT64_C(1000000))
 #define STAMP_AT 17u /* in the text, after the id and a dot */

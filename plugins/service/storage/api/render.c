@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #include "api/api.h"
-#include "holds/steps.h"
+#include "features/transactions/steps.h"
 #include "media_types.h"
 #include "redis_items.h"
 

@@ -11,7 +11,7 @@
 #include <inttypes.h>
 
 #include "api/api.h"
-#include "times.h"
+#include "features/transactions/times.h"
 
 enum { ARG_PARENTS };
 

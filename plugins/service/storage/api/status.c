@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "api/api.h"
-#include "engine/replay.h"
+#include "engine/recovery/replay.h"
 
 #define DIGEST_SLICE 512u /* items per slice */
 

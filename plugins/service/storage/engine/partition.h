@@ -40,7 +40,7 @@
 #include "kvs/support.h"
 #include "layout/name.h"
 #include "layout/position.h"
-#include "seal/seal.h"
+#include "log/seal.h"
 #include "table_renewals.h"
 #include "json/forms.h"
 

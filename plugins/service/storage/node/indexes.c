@@ -8,8 +8,8 @@
  * recovery fills all.
  *
  *   blob   u64 0; for each table with indexes: u32 its id, u32 the highest id of its indexes */
+#include "features/procedures/procedures.h"
 #include "node/node.h"
-#include "transaction.h"
 
 #define NOTE_NAME     "indexes"
 #define NOTE_SIZE_MAX (64u << 10)

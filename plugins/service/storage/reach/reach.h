@@ -6,7 +6,7 @@
 #define STORAGE_REACH_H
 
 #include "answer.h"
-#include "holds/holds.h"
+#include "features/transactions/holds.h"
 #include "node/node.h"
 
 /* ---- route.c --------------------------------------------------------------------------------- */

@@ -19,7 +19,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "following.h"
+#include "features/following.h"
 #include "replica/channel.h"
 #include "replica/wire.h"
 

@@ -12,7 +12,7 @@
  * with records (R21); otherwise the others are rebuilt from it, and all cursors are lost. */
 #include <inttypes.h>
 
-#include "engine/replay.h"
+#include "engine/recovery/replay.h"
 #include "replica/replica.h"
 
 #define SLICE 256u /* items read between requests */

@@ -11,8 +11,8 @@
 #include <inttypes.h>
 
 #include "api/batch/batch.h"
+#include "features/procedures/procedures.h"
 #include "kvs/levels.h"
-#include "transaction.h"
 
 static void on_later(struct kvs_task *task)
 {

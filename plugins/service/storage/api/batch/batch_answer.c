@@ -5,7 +5,7 @@
 #include <inttypes.h>
 
 #include "api/batch/batch.h"
-#include "holds/steps.h"
+#include "features/transactions/steps.h"
 
 static const struct kvs_mem_tag batch_memory = {"storage.client_batches"};
 

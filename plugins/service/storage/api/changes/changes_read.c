@@ -11,7 +11,7 @@
  *
  * A page grows beyond its size to hold a whole unit, but only as far as other servers accept it. */
 #include "api/changes/changes.h"
-#include "times.h"
+#include "features/transactions/times.h"
 
 #define SILENT_NS   UINT64_C(3000000000)
 #define ROUND_BYTES (32 << 10) /* maximum number of bytes read in one round */

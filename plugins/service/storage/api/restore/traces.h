@@ -9,8 +9,8 @@
 #ifndef STORAGE_API_TRACES_H
 #define STORAGE_API_TRACES_H
 
-#include "answers/saved.h"
 #include "api/api.h"
+#include "features/saved_traces.h"
 
 #define TRACES_BEGIN         "{\"traces\":\""
 #define TRACES_BODY_SIZE_MAX (1u << 20)

@@ -4,7 +4,7 @@
  * being deleted (T16), and from tables that a restore has replaced in part (T17); see
  * transactions.h. */
 #include "api/transactions/transactions.h"
-#include "times.h"
+#include "features/transactions/times.h"
 
 static int names_closed_table(const struct map *m, const struct batch_request *b)
 {

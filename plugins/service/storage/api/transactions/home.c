@@ -3,8 +3,8 @@
  * What the leader of the first item's partition does for a transaction that writes: it looks for
  * earlier attempts, executes its own operations, and decides (T3); see transactions.h. */
 #include "api/transactions/transactions.h"
+#include "features/procedures/procedures.h"
 #include "table_sets.h"
-#include "transaction.h"
 
 /* NULL if this replica no longer has it on this loop, under the same name. */
 static struct partition *home_find(const struct coordinator *c, const struct table **ret_t)

@@ -21,7 +21,7 @@
 #define STORAGE_TRANSACTIONS_H
 
 #include "api/batch/batch.h"
-#include "holds/steps.h"
+#include "features/transactions/steps.h"
 
 extern const struct kvs_mem_tag transaction_memory;
 

@@ -2,11 +2,11 @@
  *
  * The leader of a partition that is being split answers its children; see split.h. */
 #include "answer.h"
-#include "following.h"
+#include "features/following.h"
+#include "features/procedures/procedures.h"
 #include "kvs/procedure.h"
 #include "redis_slots.h"
 #include "replica/replica.h"
-#include "transaction.h"
 
 #define ROUND_BYTES (256u << 10) /* of the log for one response, which takes about a millisecond */
 

@@ -18,8 +18,8 @@
 #ifndef STORAGE_SPLIT_H
 #define STORAGE_SPLIT_H
 
+#include "features/divide.h"
 #include "service.h"
-#include "split/divide.h"
 
 struct log_probe;
 

@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Shared by the files that take part in transactions; holds.h and steps.h are their interface.
+ *
+ *   holders.c  finds who holds an item, or has an id
+ *   waits.c    who has to wait for whom
+ *   notes.c    intents and decisions as items
+ *   draft.c    adds records to a write that can still be undone
+ *   steps.c    prepares, applies and removes intents; remembers responses
+ *   observe.c  consistent reads
+ *   locate.c   since when an item is unchanged
+ *
+ * A partition has `holds` only while it needs them, so other requests pay one test. */
+#ifndef STORAGE_HOLDERS_H
+#define STORAGE_HOLDERS_H
+
+#include "features/transactions/holds.h"
+#include "features/transactions/steps.h"
+#include "partition_private.h"
+
+#define NS_PER_MS UINT64_C(1000000)
+
+enum holder_kind {
+    HOLDER_INTENT, /* these two last as long as a version of their note */
+    HOLDER_DECISION,
+    HOLDER_ATTEMPT,     /* T2: it is open at its home */
+    HOLDER_RESERVATION, /* also the turn of a writer whose task is posted */
+    HOLDER_WRITER,      /* it waits to become a reservation */
+    HOLDER_READER,      /* it waits for an intent of the attempt that is its owner */
+    HOLDER_BARRIER,     /* T8: a procedure waits */
+    HOLDER_OBSERVER,    /* T9: a read that is not verified yet */
+    HOLDER_RELEASE, /* it has found nothing, so it may have overtaken the request that reserves */
+    HOLDER_KINDS,
+};
+
+/* An entry of the hash table: an item, or the id of its holder. */
+struct hold {
+    TAILQ_ENTRY(hold) link; /* those with one hash are in the order of their numbers */
+    struct holder *holder;
+    uint64_t word;
+};
+
+struct holder {
+    TAILQ_ENTRY(holder) link;
+    enum holder_kind kind;
+    uint32_t count;
+    uint32_t is_plain; /* it is no transaction, so its gets pass reservations */
+    uint64_t owner, number;
+    uint64_t since_ns;
+    uint64_t due_ns;   /* when it ends; for a note, when the upkeep next looks at it */
+    uint64_t until_ms; /* of an observer: the first deadline of its items; 0: one has changed */
+    const struct item *note;
+    struct kvs_task *task;
+    struct hold_wait *wait; /* valid as long as `task` is set */
+    struct kvs_reservation memory;
+    struct hold name;
+    struct hold holds[]; /* [count] */
+};
+
+TAILQ_HEAD(hold_list, hold);
+TAILQ_HEAD(holder_list, holder);
+
+struct holds {
+    struct hold_list *buckets; /* [bucket_count], a power of two */
+    uint64_t bucket_count, hold_count;
+    uint64_t number, front_number; /* of the holder that is last in the order, and the first */
+    uint32_t impatience;           /* rises with each wait that is given up; falls with each turn */
+    uint32_t queue_cut; /* the number of turns until queues may have their full length again */
+    struct holder_list notes, claims; /* the oldest first */
+    uint32_t counts[HOLDER_KINDS];
+};
+
+/* ---- holders.c ------------------------------------------------------------------------------- */
+
+uint64_t hold_of_name(struct kvs_slice name);
+/* Appends the holds of these operations. */
+void holds_put(struct kvs_buf *b, const struct write_op *ops, uint32_t count);
+/* Returns NULL if out of memory. */
+struct holder *holder_new(struct partition *p, enum holder_kind kind, uint64_t owner,
+                          struct kvs_slice holds);
+/* Moves it before all others in the order. */
+void holder_put_first(struct partition *p, struct holder *h);
+void holder_free(struct partition *p, struct holder *h);
+/* The two halves of holder_free. */
+void holder_unlink(struct partition *p, struct holder *h);
+void holder_discard(const struct partition *p, struct holder *h);
+/* The first entry for this item or id, and the one after `h`; or NULL. */
+struct hold *hold_first(const struct partition *p, uint64_t word);
+struct hold *hold_next(const struct hold *h);
+struct holder *holder_find(const struct partition *p, enum holder_kind kind, uint64_t owner);
+
+static inline uint32_t holder_count(const struct partition *p, enum holder_kind kind)
+{
+    return p->holds == NULL ? 0 : p->holds->counts[kind];
+}
+
+/* ---- waits.c --------------------------------------------------------------------------------- */
+
+/* Frees a holder, and gives those that have waited for it their turn. */
+void holder_end(struct partition *p, struct holder *h);
+
+/* ---- notes.c --------------------------------------------------------------------------------- */
+
+enum note_kind { NOTE_INTENT = 'i', NOTE_DECISION = 'd' };
+
+/* The value of an intent. */
+struct intent {
+    uint32_t home_id;  /* the first id of the home's table */
+    uint64_t floor_ms; /* T13 */
+    /* What its records add to the partition, if that has a limit. */
+    uint32_t added_count, added_bytes;
+    struct kvs_slice home_key, holds, records;
+};
+
+struct kvs_slice note_key(enum note_kind kind, uint64_t attempt, char room[NOTE_KEY_SIZE]);
+/* The newest version of a note, unless it is deleted. */
+struct item *note_find(const struct partition *p, enum note_kind kind, uint64_t attempt,
+                       struct kvs_slice partition_key);
+void intent_put(struct kvs_buf *b, const struct intent *intent);
+struct intent intent_of(const struct item *note);
+/* The decision with this idempotency key, or NULL. */
+const struct holder *decision_find(const struct partition *p, struct kvs_slice key,
+                                   struct decision *ret_d, struct kvs_slice *ret_value);
+
+/* ---- draft.c --------------------------------------------------------------------------------- */
+
+/* Begins a draft without operations. These functions return codes of partition_write. */
+int draft_open(struct partition *p, uint64_t bytes, struct draft *ret_d);
+int draft_add(struct partition *p, const struct draft *d, const struct record *r);
+int draft_note(struct partition *p, const struct draft *d, struct kvs_slice key,
+               struct kvs_slice partition_key, struct kvs_slice value);
+int draft_unnote(struct partition *p, const struct draft *d, const struct item *note);
+void draft_keep(struct partition *p, const struct draft *d);
+
+/* ---- observe.c ------------------------------------------------------------------------------- */
+
+/* The item has changed, or is about to. */
+void observers_tell(struct partition *p, uint64_t word);
+
+#endif
