@@ -17,10 +17,13 @@ LAYERS = {
     "core": "host builtin api access conf sched obs base",
     "plugins/service/metadata": ". api status plan servers quorum machine",
     "plugins/service/storage": "api reach node replica engine memory",
+    "plugins/service/storage/engine": "recovery features operations log items layout",
     "plugins/transport/resp": "session server waiting storage conn",
     "sdk/ctl": "setup config bench restore export check backup items cluster redis "
     "sizing import whole frame",
 }
+# Of the files outside of the folders of these programs, the folders may call only this one.
+REPORTS_TO = {"plugins/service/storage/engine": "events.c"}
 EXCEPTIONS = {
     ("plugins/transport/resp/storage/call.c", "audit_orphan"),
     ("plugins/transport/resp/storage/call.c", "audit_refuses"),
@@ -61,6 +64,8 @@ def faults_of(top: Path, build: Path, name: str) -> Iterator[str]:
         layer = folders[0] if folders else "."
         if layer in layers:
             ranks[source] = layers.index(layer)
+        elif not folders and REPORTS_TO.get(name, source.name) != source.name:
+            ranks[source] = -1
         elif folders:
             yield f"{name}/{layer}: add this folder to LAYERS in {Path(__file__).name}"
     symbols = [one for one in symbols_of(objects) if one[0] in ranks]

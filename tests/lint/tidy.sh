@@ -49,6 +49,7 @@ while read -r folder rooms; do
 done <<'ROOMS'
 core host api access conf sched obs base
 plugins/service/storage api reach node replica engine . memory
+plugins/service/storage/engine recovery features operations log items layout
 plugins/transport/resp session server waiting storage conn
 ROOMS
 

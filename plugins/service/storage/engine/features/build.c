@@ -20,24 +20,6 @@
 
 #define KEY_SHOWN_MAX 100u /* bytes */
 
-static int is_marked(const struct partition *p, const struct item *it)
-{
-    return (it->flags & ITEM_MARK) == p->mark;
-}
-
-int build_has(const struct partition *p, const struct secondary *s, const struct item *it)
-{
-    return s->state == BUILD_READY || (s->state == BUILD_RUNNING && is_marked(p, it));
-}
-
-void build_forget(struct partition *p, const struct secondary *s)
-{
-    if (p->build.index == s) {
-        p->build.index = NULL;
-        p->build.uneven |= !p->build.searching;
-    }
-}
-
 /* Writes the beginning of a key. Unless all of it is short text, other bytes than ASCII become
  * \xNN, so that the result is UTF-8 wherever it ends. */
 static void key_show(struct kvs_slice key, char text[KEY_SHOWN_MAX + 8])
@@ -174,11 +156,6 @@ static void end(struct partition *p)
     s->state = BUILD_READY;
     p->build.index = NULL;
     kvs_buf_fini(&p->build.name);
-}
-
-int build_is_in_doubt(const struct secondary *s)
-{
-    return s->def.is_unchecked && (s->is_searched ? s->unfit_reason[0] != '\0' : s->left_out > 0);
 }
 
 struct index_findings partition_index_findings(const struct partition *p)

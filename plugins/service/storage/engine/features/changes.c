@@ -21,11 +21,6 @@
 
 /* ---- positions ------------------------------------------------------------------------------- */
 
-struct version log_position(const struct partition *p, uint64_t offset)
-{
-    return (struct version){offset == 0 ? 0 : partition_epoch_at(p, offset - 1), offset};
-}
-
 struct version partition_now(const struct partition *p)
 {
     return log_position(p, p->hw);

@@ -86,3 +86,8 @@ struct item *expiry_first(struct partition *p)
     p->conf.ordered->seek(p->expiry, kvs_slice(NULL, 0), KVS_INDEX_GE, &c);
     return c.entry;
 }
+
+uint64_t expiry_count(const struct partition *p)
+{
+    return p->expiry == NULL ? 0 : p->conf.ordered->count(p->expiry);
+}

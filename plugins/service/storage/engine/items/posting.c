@@ -35,7 +35,7 @@ struct holding partition_holding(const struct partition *p)
         *(p->is_incoming ? &h.incoming : &h.cached) = staying;
     }
     h.expired = p->is_damaged ? 0 : p->cleaning.expired_bytes;
-    h.all = staying + h.remembered + h.leaving + h.replies + traces_bytes(p);
+    h.all = staying + h.remembered + h.leaving + h.replies + p->trace_bytes;
     h.remembered -= p->inherited_bytes; /* they take nobody's share: the split had room for them */
     return h;
 }
@@ -105,5 +105,5 @@ int partition_has_posted(const struct partition *p)
 {
     struct holding now = partition_holding(p);
 
-    return p->open != NULL || p->long_call != NULL || memcmp(&now, &p->posted, sizeof now) == 0;
+    return p->open != NULL || p->is_occupied || memcmp(&now, &p->posted, sizeof now) == 0;
 }

@@ -12,6 +12,26 @@
 #include "kvs/method.h"
 #include "partition_private.h"
 
+/* ---- builds ---------------------------------------------------------------------------------- */
+
+int build_has(const struct partition *p, const struct secondary *s, const struct item *it)
+{
+    return s->state == BUILD_READY || (s->state == BUILD_RUNNING && is_marked(p, it));
+}
+
+void build_forget(struct partition *p, const struct secondary *s)
+{
+    if (p->build.index == s) {
+        p->build.index = NULL;
+        p->build.uneven |= !p->build.searching;
+    }
+}
+
+int build_is_in_doubt(const struct secondary *s)
+{
+    return s->def.is_unchecked && (s->is_searched ? s->unfit_reason[0] != '\0' : s->left_out > 0);
+}
+
 /* ---- entries --------------------------------------------------------------------------------- */
 
 static struct kvs_slice composite(struct partition *p, uint32_t type, struct kvs_slice encoded,

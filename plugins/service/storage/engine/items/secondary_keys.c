@@ -5,6 +5,7 @@
 #include "kvs/hashing.h"
 #include "partition_private.h"
 #include "pointer.h"
+#include "redis_items.h"
 
 #define ENOUGH 1 /* ends the search in a document; errors are negative */
 
@@ -343,7 +344,7 @@ int secondary_keys_of(struct kvs_slice key, struct kvs_slice given, struct kvs_s
 {
     int rc = given_visit(given, v);
 
-    return rc != 0 ? rc : found_visit(document_of(key, value), v);
+    return rc != 0 ? rc : found_visit(redis_value_of(key, value), v);
 }
 
 int secondary_keys_visit(const struct item *it, struct key_visit *v)

@@ -53,12 +53,12 @@ int partition_confirm(struct partition *p, void (*done)(void *arg, int rc), void
     int rc;
 
     KVS_ASSERT(p->host, partition_may_confirm(p));
-    rc = p->long_call != NULL ? 0 : news_write(p);
+    rc = p->is_occupied ? 0 : news_write(p);
     c = rc != 0 ? NULL : kvs_alloc(p->host, &storage_other, sizeof *c);
     if (c == NULL) {
         return KVS_ENOMEM;
     }
-    *c = (struct confirmation){.offset = p->long_call != NULL ? long_call_begin(p) : p->leo - 1,
+    *c = (struct confirmation){.offset = p->is_occupied ? p->occupied_from : p->leo - 1,
                                .since_ns = kvs_mono_ns(p->host),
                                .done = done,
                                .arg = arg};

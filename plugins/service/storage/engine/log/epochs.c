@@ -133,3 +133,8 @@ uint64_t partition_diverged(const struct partition *p, uint32_t epoch, uint64_t 
     partition_epoch_end(p, epoch, &own_epoch, &own_end);
     return own_epoch == epoch && end < own_end ? end : own_end;
 }
+
+struct version log_position(const struct partition *p, uint64_t offset)
+{
+    return (struct version){offset == 0 ? 0 : partition_epoch_at(p, offset - 1), offset};
+}

@@ -16,16 +16,6 @@
 #define PURGE_WORK 512u /* default for the work in one round */
 #define LOOK_AHEAD 7u   /* records; their versions have left the cache during the commit */
 
-/* Removes a deleted item, unless it was written again in the meantime. */
-static void bury(struct partition *p, struct item *it)
-{
-    if ((it->flags & (ITEM_TOMBSTONE | ITEM_SUPERSEDED)) == ITEM_TOMBSTONE) {
-        names_del(p, it);
-        counters_add(p, it, -1);
-        item_drop(p, it);
-    }
-}
-
 static void purge_one(struct partition *p)
 {
     const struct pending e = offsets_purge_next(p);
@@ -39,15 +29,8 @@ static void purge_one(struct partition *p)
             slabs_prefetch(ahead->previous);
         }
     }
-    p->work += e.item != NULL;
     event_purging(p, &e);
-    if (e.previous != NULL) {
-        p->work += item_value_len(e.previous) / WRITE_WORK_SIZE;
-        item_drop(p, e.previous);
-    }
-    if (e.item != NULL) {
-        bury(p, e.item);
-    }
+    version_purge(p, &e);
 }
 
 void purge_all(struct partition *p)
@@ -108,7 +91,7 @@ void purge_soon(struct partition *p)
 {
     struct purger *u = p->conf.purger;
 
-    if (p->purging || p->closing || p->long_call != NULL) {
+    if (p->purging || p->closing || p->is_occupied) {
         return;
     }
     p->purging = 1;

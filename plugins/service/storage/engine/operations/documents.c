@@ -8,11 +8,6 @@
 
 /* ---- the strings of Redis -------------------------------------------------------------------- */
 
-struct kvs_slice document_of(struct kvs_slice key, struct kvs_slice value)
-{
-    return redis_value_of(key, value);
-}
-
 int item_is_in_pieces(const struct item_view *item)
 {
     return kvs_slice_eq_str(item->content_type, HEAD_PREFIX "pieces");

@@ -10,7 +10,7 @@
  * Room is made before a write, never in the middle of it, and a little more than it needs, so that
  * few writes have to begin a batch. The limits count what is left after the records so far, whether
  * or not they are committed. So a follower that stalls does not make the leader evict more. */
-#include "features/transactions/holders.h"
+#include "operations/holders.h"
 
 #define SPARE_MAX     64u    /* items that go beyond the need; about 1 % at most, also in bytes */
 #define VICTIMS_MAX   64u    /* chosen at a time */
@@ -54,7 +54,7 @@ static int is_crowded(const struct partition *p, struct need n)
 int partition_may_evict(const struct partition *p)
 {
     return p->conf.limits.evicts && takes_writes(p) && !p->refuse_all && !p->closing &&
-           p->failed == 0 && p->long_call == NULL;
+           p->failed == 0 && !p->is_occupied;
 }
 
 /* ---- the hand -------------------------------------------------------------------------------- */

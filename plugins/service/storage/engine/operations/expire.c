@@ -109,7 +109,7 @@ uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
 {
     uint32_t n = 0, forgotten = answers_trim(p, now_ms, max), allowed = round_allows(p, max);
 
-    while (n < allowed && !p->closing && takes_writes(p) && p->long_call == NULL &&
+    while (n < allowed && !p->closing && takes_writes(p) && !p->is_occupied &&
            expired_first(p, now_ms) != NULL) {
         struct batch *b = removals_open(p);
         /* Look up the item only now: if the journal has refused the previous batch, the items in it

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The hash table of the holders of a partition; see holders.h. */
-#include "features/transactions/holders.h"
+#include "operations/holders.h"
 
 #include "kvs/hashing.h"
 
@@ -215,4 +215,42 @@ struct holder *holder_find(const struct partition *p, enum holder_kind kind, uin
         }
     }
     return NULL;
+}
+
+/* ---- intents --------------------------------------------------------------------------------- */
+
+/* Those of former leaders count, however late this replica has got them. */
+int intent_is_before(const struct partition *p, const struct holder *intent, uint64_t horizon)
+{
+    return intent->since_ns < horizon || item_offset(intent->note) < p->epoch_start;
+}
+
+const struct holder *intent_at(const struct partition *p, uint64_t word, uint64_t horizon)
+{
+    for (const struct hold *h = hold_first(p, word); h != NULL; h = hold_next(h)) {
+        if (h->holder->kind == HOLDER_INTENT && ((h->word | word) & HOLD_WRITES) != 0 &&
+            intent_is_before(p, h->holder, horizon)) {
+            return h->holder;
+        }
+    }
+    return NULL;
+}
+
+int item_is_held(const struct partition *p, const struct item *it)
+{
+    return holder_count(p, HOLDER_INTENT) > 0 &&
+           intent_at(p, hold_of_name(item_name(it)) | HOLD_WRITES, UINT64_MAX) != NULL;
+}
+
+int op_is_held(const struct partition *p, const struct write_op *op, uint64_t horizon)
+{
+    const struct item *it;
+
+    if (holder_count(p, HOLDER_INTENT) == 0 ||
+        intent_at(p, hold_of(op) | HOLD_WRITES, horizon) == NULL) {
+        return 0;
+    }
+    it = newest_version(p, op->key, op->partition_key);
+    return intent_at(p, hold_of(op), horizon) != NULL ||
+           (it != NULL && item_expired(it, kvs_now_ms(p->host)));
 }

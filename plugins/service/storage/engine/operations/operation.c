@@ -442,22 +442,6 @@ static uint32_t op_patch(struct partition *p, struct batch *b, struct write_batc
     return commit_version(p, b, op, &v, wb->arena);
 }
 
-int disk_is_full(const struct partition *p)
-{
-    uint64_t at_ns = p->conf.full_at_ns == NULL
-                         ? 0
-                         : atomic_load_explicit(p->conf.full_at_ns, memory_order_relaxed);
-    uint64_t until_ns = at_ns == 0 ? p->full_until_ns : at_ns + FULL_MS * UINT64_C(1000000);
-
-    return (KVS_UNLIKELY(until_ns != 0) && kvs_mono_ns(p->host) < until_ns) ||
-           (p->followers_are_full && p->conf.replicated);
-}
-
-void partition_followers_full(struct partition *p, uint32_t are_full)
-{
-    p->followers_are_full = are_full;
-}
-
 uint32_t op_write(struct partition *p, struct batch *b, struct write_op *op, struct item *it,
                   struct kvs_arena *arena)
 {

@@ -1,77 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
  * Executes batches of operations and remembers their results; see partition_private.h. */
-#include <stdatomic.h>
-
-#include "features/transactions/steps.h"
 #include "kvs/method.h"
+#include "operations/draft.h"
 #include "partition_private.h"
 
 #define ENTRIES_STEP (256u << 10)
-#define RING_KEPT    8192u /* a larger ring shrinks when it is nearly empty */
-
-static int ring_resize(struct partition *p, uint64_t cap)
-{
-    struct pending *grown;
-
-    grown = kvs_alloc(p->host, &storage_other, cap * sizeof *grown);
-    if (grown == NULL) {
-        return KVS_ENOMEM;
-    }
-    for (uint64_t o = p->purged; o < p->leo; o++) {
-        grown[o & (cap - 1)] = *pending_at(p, o);
-    }
-    kvs_free(p->host, &storage_other, p->ring, p->ring_cap * sizeof *p->ring);
-    p->ring = grown;
-    p->ring_cap = cap;
-    return 0;
-}
-
-int ring_reserve(struct partition *p, uint64_t n)
-{
-    uint64_t need = p->leo - p->purged + n, cap = p->ring_cap;
-
-    while (cap < need) {
-        cap *= 2;
-    }
-    return cap == p->ring_cap ? 0 : ring_resize(p, cap);
-}
-
-void ring_slim(struct partition *p)
-{
-    if (p->ring_cap > RING_KEPT && p->leo - p->purged < RING_KEPT / 4) {
-        (void)ring_resize(p, RING_KEPT);
-    }
-}
-
-int version_apply(struct partition *p, struct item *fresh)
-{
-    struct item *previous;
-    void *old = NULL;
-
-    if (ring_reserve(p, 1) != 0) {
-        return KVS_ENOMEM;
-    }
-    if (event_version_adding(p, fresh) != 0) {
-        return KVS_ENOMEM;
-    }
-    if (names_put(p, fresh, &old) != 0) {
-        return KVS_ENOMEM;
-    }
-    previous = old;
-    if (previous != NULL) {
-        previous->flags |= ITEM_SUPERSEDED;
-        fresh->uses = (fresh->flags & ITEM_TOMBSTONE) != 0 ? 0 : previous->uses;
-        counters_add(p, previous, -1);
-    }
-    expiry_replace(p, previous, fresh);
-    counters_add(p, fresh, 1);
-    if ((fresh->flags & ITEM_TOMBSTONE) != 0) {
-        event_delete_added(p, fresh);
-    }
-    offsets_push(p, (struct pending){fresh, previous, NULL});
-    return 0;
-}
 
 void write_end_behind(struct write_batch *wb, uint32_t count)
 {
@@ -357,44 +291,6 @@ static int read_ops(struct partition *p, struct write_batch *wb)
     return rc != 0 && partition_too_few(p) ? KVS_ENOREPLICAS : rc;
 }
 
-int wait_or_answer(struct partition *p, struct write_batch *wb)
-{
-    /* Whether nothing remains to be committed or stored. Then nothing would call wb->cb later. */
-    int settled = p->hw == p->leo || (p->conf.replicated && wb->acks == 1 && p->durable == p->leo);
-
-    if (settled) {
-        int rc = confirm_batch(p, wb);
-
-        if (rc == 0 || !wb->replayed) {
-            return rc;
-        }
-        /* Passed to cb, this code means that the outcome is unknown: the first attempt may have
-         * been executed. */
-        wb->cb(wb, KVS_ENOTLEADER);
-        return 0;
-    }
-    if (wb->acks == 0) {
-        wb->cb(wb, 0);
-        return 0;
-    }
-    KVS_ASSERT(p->host, p->role == PARTITION_LEADER && p->hw < p->leo);
-    KVS_ASSERT(p->host, wb->acks != 2 || !p->refuse_all); /* R2 */
-    batch_hurry(p);
-    wb->last_offset = p->leo - 1;
-    wb->epoch = p->conf.leader_epoch;
-    wb->since_ns = kvs_mono_ns(p->host);
-    wb->next = NULL;
-    if (p->conf.replicated && wb->acks == 1) {
-        *p->durable_tail = wb;
-        p->durable_tail = &wb->next;
-        seal_now(p);
-    } else {
-        *p->waiters_tail = wb;
-        p->waiters_tail = &wb->next;
-    }
-    return 0;
-}
-
 /* J12: whether it is a repeated patch whose selection was too large to be remembered. */
 static int lacks_selection(const struct write_op *op)
 {
@@ -525,16 +421,6 @@ static int replay_answer(struct partition *p, struct write_batch *wb)
     return rc;
 }
 
-int skip_told(struct partition *p)
-{
-    int rc = 0;
-
-    while (KVS_UNLIKELY(p->leo < p->told) && rc == 0) {
-        rc = append_noop(p);
-    }
-    return rc;
-}
-
 int expires_meanwhile(const struct partition *p, const struct item *it, uint64_t now_ms)
 {
     return is_new_leader(p) && item_expired(it, now_ms + WRITE_WAIT_MS);
@@ -552,22 +438,6 @@ static int any_expires_meanwhile(struct partition *p, const struct write_batch *
         }
     }
     return 0;
-}
-
-int disk_is_behind(const struct partition *p)
-{
-    return atomic_load_explicit(&p->conf.account->flight, memory_order_relaxed) > FLIGHT_BYTES_MAX;
-}
-
-int write_is_possible(const struct partition *p)
-{
-    if (p->closing) {
-        return KVS_ECANCELED;
-    }
-    if (p->failed != 0) {
-        return p->failed;
-    }
-    return takes_writes(p) ? 0 : KVS_ENOTLEADER;
 }
 
 static int write_is_admitted(const struct partition *p, const struct write_batch *wb)
@@ -635,6 +505,13 @@ static int write_open(struct partition *p, struct write_batch *wb, uint64_t now_
     }
     *ret_b = skip_told(p) != 0 ? NULL : batch_open(p, bytes);
     return *ret_b == NULL ? KVS_ENOMEM : 0;
+}
+
+void draft_undo(struct partition *p, const struct draft *d)
+{
+    d->batch->buf.len = d->len;
+    d->batch->append.count = d->count;
+    roll_back(p, d->leo);
 }
 
 int draft_begin(struct partition *p, struct write_batch *wb, struct draft *ret_d)
@@ -707,50 +584,4 @@ int partition_write(struct partition *p, struct write_batch *wb)
     }
     post_growth(p);
     return rc != 0 ? rc : wait_or_answer(p, wb);
-}
-
-static void roll_back_one(struct partition *p, const struct pending *e)
-{
-    void *old;
-
-    if (e->answer != NULL) {
-        event_answer_undone(p, e->answer);
-        return;
-    }
-    if (e->item == NULL) {
-        return; /* an empty record */
-    }
-
-    expiry_replace(p, e->item, e->previous);
-    counters_add(p, e->item, -1);
-    if (e->previous == NULL) {
-        names_del(p, e->item);
-    } else if ((e->previous->flags & ITEM_TOMBSTONE) != 0 && item_offset(e->previous) < p->purged) {
-        /* The previous version is a delete that was purged in the meantime, so the key no longer
-         * exists. */
-        names_del(p, e->item);
-        item_drop(p, e->previous);
-    } else {
-        (void)names_put(p, e->previous, &old); /* replacing an entry never fails */
-        e->previous->flags &= (uint8_t)~ITEM_SUPERSEDED;
-        counters_add(p, e->previous, 1);
-    }
-    item_drop(p, e->item);
-}
-
-void roll_back(struct partition *p, uint64_t offset)
-{
-    event_undoing(p, offset);
-    units_truncate(p, offset);
-    p->rollback_count += p->leo > offset;
-    while (p->leo > offset && p->leo > p->hw) {
-        const struct pending record = offsets_pop(p);
-
-        roll_back_one(p, &record);
-    }
-    if (p->leo > offset) {
-        /* Replay committed the rest, which a snapshot may have. It stays, and is replayed again. */
-        offsets_reset(p, offset);
-    }
-    partition_post(p);
 }

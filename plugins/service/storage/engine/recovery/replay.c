@@ -23,16 +23,6 @@ static int damaged(struct kvs_error *err, const char *what)
     return kvs_err(err, KVS_ECORRUPT, "%s", what);
 }
 
-/* The checksum was good, so this is no damage, and nothing may be repaired or given up for it. */
-static int undecodable(struct kvs_error *err, const char *what)
-{
-    return kvs_err(
-        err, KVS_EFORMAT,
-        "%s cannot be decoded: check the table's compression plugin and its key, and the "
-        "version of kvs",
-        what);
-}
-
 /* Returns the epochs, which have 12 bytes each. What remains of a damaged snapshot needs every
  * record. */
 static struct kvs_slice superseded_take(struct partition *p, struct kvs_slice meta)
@@ -244,35 +234,6 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
         return undecodable(err, "the end of a batch");
     }
     return rc;
-}
-
-int batch_unpack(struct partition *p, const struct kvs_batch_header *h, struct kvs_slice *payload,
-                 char **ret_owned, struct kvs_error *err)
-{
-    const struct kvs_compression_ops *codec;
-    void *self = NULL;
-    int rc;
-
-    *ret_owned = NULL;
-    if (h->codec == KVS_CODEC_NONE) {
-        return 0;
-    }
-    codec = p->conf.codec_by_id == NULL ? NULL : p->conf.codec_by_id(p->host, h->codec, &self);
-    if (codec == NULL) {
-        return kvs_err(err, KVS_ENOTFOUND,
-                       "a batch was compressed with codec %u, whose plugin is not loaded: add it "
-                       "under plugins.compression",
-                       (unsigned)h->codec);
-    }
-    *ret_owned = kvs_alloc(p->host, &storage_batches, (size_t)h->raw_size + 1);
-    rc = *ret_owned == NULL ? KVS_ENOMEM
-                            : codec->decompress(self, *payload, *ret_owned, h->raw_size);
-    if (rc != 0) {
-        return rc == KVS_ENOMEM ? kvs_err(err, rc, "recover: out of memory")
-                                : undecodable(err, "a compressed batch");
-    }
-    *payload = kvs_slice(*ret_owned, h->raw_size);
-    return 0;
 }
 
 static void recover_commit(struct partition *p, uint64_t hw)

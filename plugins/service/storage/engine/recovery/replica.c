@@ -1,131 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Leading and following; see the section "replication" in partition.h. The rules R1 to R25 are in
- * replication.md.
- *
- * Recent batches stay in memory for followers; older ones are read from the journal. */
-#include <stdatomic.h>
-
+ * replication.md. */
 #include "partition_private.h"
-
-/* ---- recent batches -------------------------------------------------------------------------- */
-
-void cache_remove(struct partition *p, struct batch *b)
-{
-    if (!b->cached) {
-        return;
-    }
-    *(b->newer != NULL ? &b->newer->older : &p->cache_newest) = b->older;
-    *(b->older != NULL ? &b->older->newer : &p->cache_oldest) = b->newer;
-    p->cache_read = p->cache_read == b ? NULL : p->cache_read;
-    b->newer = b->older = NULL;
-    b->cached = 0;
-    p->cache_bytes -= b->buf.len;
-    p->cache_memory -= sizeof *b + b->buf.cap;
-}
-
-void cache_cut(struct partition *p, uint64_t offset)
-{
-    while (p->cache_newest != NULL &&
-           p->cache_newest->append.base_offset + p->cache_newest->append.count > offset) {
-        struct batch *b = p->cache_newest;
-
-        cache_remove(p, b);
-        batch_release(b);
-    }
-}
-
-static void cache_drop_oldest(struct partition *p)
-{
-    struct batch *b = p->cache_oldest;
-
-    cache_remove(p, b);
-    batch_release(b);
-}
-
-/* Frees the oldest batches that end before `end`, until the others fit into keep_bytes. */
-static void cache_trim(struct partition *p, uint64_t keep_bytes, uint64_t end)
-{
-    while (p->cache_memory > keep_bytes && !p->cache_oldest->in_flight &&
-           p->cache_oldest->append.base_offset + p->cache_oldest->append.count <= end) {
-        cache_drop_oldest(p);
-    }
-}
-
-void cache_add(struct partition *p, struct batch *b)
-{
-    if (p->cache_share != 0) {
-        cache_trim(p, 2 * p->cache_share, p->hw);
-    }
-    b->newer = NULL;
-    b->older = p->cache_newest;
-    *(b->older != NULL ? &b->older->newer : &p->cache_oldest) = b;
-    p->cache_newest = b;
-    b->cached = 1;
-    p->cache_bytes += b->buf.len;
-    p->cache_memory += sizeof *b + b->buf.cap;
-    while (p->cache_oldest != NULL && p->cache_bytes > p->conf.cache_bytes &&
-           !p->cache_oldest->in_flight) {
-        cache_drop_oldest(p);
-    }
-}
-
-void partition_trim_recent(struct partition *p, uint64_t keep_bytes)
-{
-    p->cache_share = keep_bytes;
-    cache_trim(p, keep_bytes, p->slim_leo < p->hw ? p->slim_leo : p->hw);
-}
-
-/* Finds the batch that contains `from`. There may be thousands of batches, so the search begins at
- * the nearer end. */
-const struct batch *cache_find(const struct partition *p, uint64_t from)
-{
-    const struct batch *old = p->cache_oldest, *at = p->cache_newest;
-
-    if (old == NULL || from < old->append.base_offset) {
-        return NULL;
-    }
-    if (p->cache_read != NULL && p->cache_read->append.base_offset <= from) {
-        old = p->cache_read;
-    }
-    if (from - old->append.base_offset < (at->append.base_offset - old->append.base_offset) / 2) {
-        while (old->append.base_offset + old->append.count <= from) {
-            old = old->newer;
-        }
-        return old;
-    }
-    while (at->append.base_offset > from) {
-        at = at->older;
-    }
-    return at;
-}
-
-int partition_fetch(struct partition *p, uint64_t from, uint64_t max_bytes, struct kvs_buf *b)
-{
-    const struct batch *at = p->cache_newest;
-    uint64_t end = partition_sealed(p);
-    size_t begun = b->len;
-
-    if (at == NULL || from >= at->append.base_offset + at->append.count) {
-        return from >= partition_leo(p) || p->open != NULL || at != NULL ? 0 : KVS_ENOTFOUND;
-    }
-    at = cache_find(p, from);
-    if (at == NULL) {
-        return KVS_ENOTFOUND;
-    }
-    for (; at != NULL && at->append.base_offset < end &&
-           (b->len == begun || b->len - begun + at->buf.len <= max_bytes);
-         at = at->newer) {
-        kvs_buf_append(b, at->buf.ptr, at->buf.len);
-        p->served = at->append.base_offset + at->append.count > p->served
-                        ? at->append.base_offset + at->append.count
-                        : p->served;
-        if (at->is_continued) {
-            break; /* however well it is compressed, it is enough work for one round */
-        }
-    }
-    return b->failed ? KVS_ENOMEM : 0;
-}
 
 /* ---- roles ----------------------------------------------------------------------------------- */
 
@@ -161,37 +38,9 @@ void partition_replicated_set(struct partition *p, uint32_t replicated)
     p->conf.replicated = replicated;
 }
 
-uint64_t partition_leo(const struct partition *p)
-{
-    return p->long_call != NULL ? long_call_begin(p) : p->leo;
-}
-
 uint64_t partition_hw(const struct partition *p)
 {
     return p->hw;
-}
-
-uint64_t sealed_end(const struct partition *p)
-{
-    return p->open != NULL ? p->open->append.base_offset : partition_leo(p);
-}
-
-/* If the disk was full recently, for any partition, followers get only what this disk has stored.
- * It may refuse the next append, and a replica must not lead if its followers have records that it
- * lacks. */
-uint64_t partition_sealed(const struct partition *p)
-{
-    uint64_t end = sealed_end(p);
-    int was_full = p->full_until_ns != 0 ||
-                   (p->conf.full_at_ns != NULL &&
-                    atomic_load_explicit(p->conf.full_at_ns, memory_order_relaxed) != 0);
-
-    return was_full && p->durable < end ? p->durable : end;
-}
-
-int partition_busy(const struct partition *p)
-{
-    return p->appends_under_way > 0 || p->truncating || p->cut.is_under_way;
 }
 
 int partition_failed(const struct partition *p)
@@ -207,11 +56,6 @@ uint64_t partition_durable(const struct partition *p)
 void partition_built(struct partition *p)
 {
     offsets_set_durable(p, p->leo);
-}
-
-int partition_readable(const struct partition *p)
-{
-    return p->durable >= p->recover_end;
 }
 
 uint64_t partition_epoch_start(const struct partition *p)
@@ -237,20 +81,6 @@ void partition_probation_set(struct partition *p, uint32_t is_on_probation)
 void partition_hw_set(struct partition *p, uint64_t hw)
 {
     commit_to(p, hw < p->durable ? hw : p->durable);
-}
-
-int append_noop(struct partition *p)
-{
-    struct record r = {.kind = RECORD_NOOP};
-    struct batch *b = ring_reserve(p, 1) != 0 ? NULL : batch_open(p, 128);
-
-    if (b == NULL) {
-        return KVS_ENOMEM;
-    }
-    record_put(&b->buf, &r);
-    b->append.count++;
-    offsets_push(p, (struct pending){NULL, NULL, NULL});
-    return 0;
 }
 
 /* Removes records that the journal has refused, before a new epoch begins. Followers that have
@@ -365,89 +195,6 @@ void partition_idle(struct partition *p)
 static int no_memory(struct kvs_error *err)
 {
     return kvs_err(err, KVS_ENOMEM, "replicate: out of memory");
-}
-
-/* Applies a record that changes no item. */
-static int apply_nothing(struct partition *p, struct kvs_error *err)
-{
-    if (ring_reserve(p, 1) != 0) {
-        return no_memory(err);
-    }
-    offsets_push(p, (struct pending){NULL, NULL, NULL});
-    return 0;
-}
-
-/* Determines the version that a record creates, based on the newest version of its key. Returns 0
- * if nothing changes. */
-static int version_of(struct partition *p, const struct record *r, struct item_parts *parts,
-                      char room[KVS_KEY_SIZE_MAX])
-{
-    const struct item *it;
-
-    parts->key = r->key;
-    parts->partition_key = r->partition_key;
-    if (r->kind == RECORD_PUT) {
-        parts->value = r->value;
-        parts->content_type = r->content_type;
-        parts->indexes = r->indexes;
-        parts->expires_at_ms = r->expires_at_ms;
-        return 1;
-    }
-    it = newest_version(p, r->key, r->partition_key);
-    if (it == NULL || (it->flags & ITEM_TOMBSTONE) != 0) {
-        return 0; /* deleted by a later record, which the snapshot already includes */
-    }
-    if (r->kind == RECORD_TOUCH) {
-        version_parts(p, it, parts, room);
-        parts->expires_at_ms = r->expires_at_ms;
-    } else {
-        parts->tombstone = 1;
-    }
-    return 1;
-}
-
-int record_apply(struct partition *p, const struct record *r, uint32_t epoch, uint64_t offset,
-                 struct kvs_error *err)
-{
-    struct item_parts parts = {0};
-    char room[KVS_KEY_SIZE_MAX];
-    struct item *fresh;
-    int rc;
-
-    if (r->kind == RECORD_ANSWER || r->kind == RECORD_REPLY) {
-        return answer_apply(p, r, offset) == 0 ? 0 : no_memory(err);
-    }
-    if (r->kind == RECORD_TRACES) { /* B9: they stay even if the record is rolled back */
-        rc = traces_load(p, r->answers);
-        if (rc == KVS_ECORRUPT) {
-            return kvs_err(err, KVS_EFORMAT, "the traces in a batch cannot be decoded");
-        }
-        return rc != 0 ? no_memory(err) : apply_nothing(p, err);
-    }
-    times_note(p, &r->origin);
-    if (r->kind == RECORD_NOOP || !version_of(p, r, &parts, room)) {
-        return apply_nothing(p, err);
-    }
-    parts.epoch = epoch;
-    parts.offset = offset;
-    p->work++;
-    fresh = item_make(p, &parts);
-    if (fresh == NULL) {
-        return no_memory(err);
-    }
-    /* Keys that an index cannot store are left out, as they were when the item was written. */
-    rc = secondaries_add(p, fresh, NULL);
-    if (rc == 0) {
-        rc = version_apply(p, fresh);
-        if (rc != 0) {
-            secondaries_remove(p, fresh);
-        }
-    }
-    if (rc != 0) {
-        item_discard(p, fresh);
-        return no_memory(err);
-    }
-    return 0;
 }
 
 static int apply_batch(struct partition *p, const struct kvs_batch_header *h,

@@ -13,9 +13,14 @@ static void id_put(struct kvs_slice head, char *id, size_t size, uint64_t number
     id_digits_put(id, size, number);
 }
 
+int key_is_here(const struct invocation *t, struct kvs_slice key)
+{
+    return redis_item_partition(key, t->txn.partition_count) == t->txn.partition;
+}
+
 void txn_choose_id(struct kvs_txn *txn, struct kvs_slice head, char *id, uint32_t size)
 {
-    const struct kvs_host *host = transaction_of(txn)->p->host;
+    const struct kvs_host *host = invocation_of(txn)->p->host;
     uint64_t number;
 
     host->random(host->ctx, &number, sizeof number);
@@ -72,10 +77,7 @@ int key_put_part(const struct large_key *k, struct kvs_slice rest, struct kvs_sl
 
 int key_belongs_here(const struct large_key *k)
 {
-    const struct kvs_txn *txn = &k->t->txn;
-
-    return txn->partition_count == 1 ||
-           redis_item_partition(k->head.key, txn->partition_count) == txn->partition;
+    return k->t->txn.partition_count == 1 || key_is_here(k->t, k->head.key);
 }
 
 int key_is_installed(const struct large_key *k)
@@ -96,7 +98,7 @@ int key_has_scope(const struct large_key *k, struct kvs_slice scope)
     return marker != NULL && (marker->flags & ITEM_TOMBSTONE) == 0;
 }
 
-int parts_erase(struct transaction *t, const struct kvs_layout *l, struct kvs_slice id,
+int parts_erase(struct invocation *t, const struct kvs_layout *l, struct kvs_slice id,
                 uint64_t most)
 {
     struct kvs_txn *txn = &t->txn;
@@ -123,7 +125,7 @@ int parts_erase(struct transaction *t, const struct kvs_layout *l, struct kvs_sl
 /* The procedure's upkeep does not see parts with a partition key. */
 int key_release(const struct large_key *k)
 {
-    struct transaction *t = k->t;
+    struct invocation *t = k->t;
     const struct kvs_slice scope = t->call->partition_key;
     const struct kvs_slice keyed = scope.ptr != NULL ? scope : k->head.key;
     struct kvs_txn_item marker;
@@ -136,16 +138,16 @@ int key_release(const struct large_key *k)
         (void)k->layout->procedure.ops->removed(key_state(k), &k->head);
         return 0;
     }
-    transaction_scope(t, keyed);
+    invocation_scope(t, keyed);
     if (key_peek(k, k->layout->of->marker_prefix, &marker) &&
         kvs_slice_eq(marker.value, k->head.key)) {
         rc = parts_erase(t, k->layout->of, k->told.id, UINT64_MAX);
     }
-    transaction_scope(t, scope);
+    invocation_scope(t, scope);
     return rc;
 }
 
-int refusal_explain(const struct transaction *t, int rc, struct kvs_error *err)
+int refusal_explain(const struct invocation *t, int rc, struct kvs_error *err)
 {
     switch (rc) {
     case KVS_ENOMEM:

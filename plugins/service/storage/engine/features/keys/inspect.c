@@ -29,7 +29,7 @@ static void scope_enter(const struct large_key *k, struct kvs_slice own)
 {
     int is_plain = own.ptr != NULL || k->t->p->conf.limits.has_plain_calls;
 
-    transaction_scope(k->t, is_plain ? own : k->head.key);
+    invocation_scope(k->t, is_plain ? own : k->head.key);
 }
 
 /* Returns 1 for a large key that is whole, 0 for another item, KVS_ECORRUPT, or another code. */
@@ -52,7 +52,7 @@ static int key_judge(struct large_key *k, struct kvs_error *flaw)
 }
 
 /* Whether the parts with this id, in this scope, are in use or will be deleted. */
-static int is_owned(struct transaction *t, const struct layout *l, struct kvs_slice id)
+static int is_owned(struct invocation *t, const struct layout *l, struct kvs_slice id)
 {
     struct large_key k = {.t = t, .layout = l, .told.id = id};
     struct kvs_txn_item marker, lease;
@@ -66,7 +66,7 @@ static int is_owned(struct transaction *t, const struct layout *l, struct kvs_sl
 }
 
 /* Whether this is a key of a Redis database that Redis commands do not see. */
-static int is_hidden(const struct transaction *t, const struct kvs_txn_item *item,
+static int is_hidden(const struct invocation *t, const struct kvs_txn_item *item,
                      struct kvs_slice scope)
 {
     const struct table_limits *l = &t->p->conf.limits;
@@ -78,7 +78,7 @@ static int is_hidden(const struct transaction *t, const struct kvs_txn_item *ite
 /* ---- the check ------------------------------------------------------------------------------- */
 
 struct check {
-    struct transaction *t;
+    struct invocation *t;
     struct kvs_buf *out;
     struct layouts layouts;
     uint64_t key_count, waiting_count, unjudged_count;
@@ -129,7 +129,7 @@ static void part_check(struct check *c, const struct layout *l, struct kvs_slice
         c->layout = l;
         c->id = kvs_slice(memcpy(c->id_room, id.ptr, id.len), id.len);
         c->scope = scope;
-        transaction_scope(c->t, scope);
+        invocation_scope(c->t, scope);
         c->is_owned = is_owned(c->t, l, id);
     }
     c->stray_count += !c->is_owned;
@@ -210,7 +210,7 @@ static int item_check(struct check *c, struct kvs_index_cursor *at)
     return 0;
 }
 
-int keys_check_task(struct transaction *t, struct kvs_error *err)
+int keys_check_task(struct invocation *t, struct kvs_error *err)
 {
     struct check c = {.t = t, .out = &t->call->output};
     const struct partition *p = t->p;
@@ -248,7 +248,7 @@ int keys_check_task(struct transaction *t, struct kvs_error *err)
 static int parts_copy(const struct large_key *from, struct kvs_slice scope,
                       const struct large_key *to)
 {
-    struct transaction *t = to->t;
+    struct invocation *t = to->t;
     char room[ID_KEY_MAX];
     const struct kvs_slice home = t->call->partition_key;
     const struct kvs_slice prefix = id_key(from->layout->of->part_prefix, from->told.id, room);
@@ -256,16 +256,16 @@ static int parts_copy(const struct large_key *from, struct kvs_slice scope,
     uint64_t count = 0;
     int rc = 0;
 
-    transaction_scope(t, scope);
+    invocation_scope(t, scope);
     for (int more = t->txn.seek(&t->txn, &at, prefix, kvs_slice(NULL, 0), 0); more && rc == 0;
          more = t->txn.next(&t->txn, &at)) {
-        transaction_scope(t, home);
+        invocation_scope(t, home);
         rc = key_put_part(to, kvs_slice(at.item.key.ptr + prefix.len, at.item.key.len - prefix.len),
                           at.item.value);
         rc = rc != 0 ? rc : pace_step(t, &count);
-        transaction_scope(t, scope);
+        invocation_scope(t, scope);
     }
-    transaction_scope(t, home);
+    invocation_scope(t, home);
     return rc;
 }
 
@@ -327,7 +327,7 @@ static int key_repair(struct large_key *k, const char **ret_state, struct kvs_er
 /* Moves a hidden key, with its parts, to where Redis commands see it. */
 static int hidden_repair(struct large_key *k, const char **ret_state, struct kvs_error *err)
 {
-    struct transaction *t = k->t;
+    struct invocation *t = k->t;
     const struct kvs_slice scope = t->call->partition_key;
     int is_large = k->layout != NULL && layout_describe(k->layout, &k->head, &k->told) > 0;
     const struct large_key former = *k;
@@ -335,7 +335,7 @@ static int hidden_repair(struct large_key *k, const char **ret_state, struct kvs
     uint64_t number;
     int rc;
 
-    transaction_scope(t, NO_SCOPE);
+    invocation_scope(t, NO_SCOPE);
     if (!key_belongs_here(k)) {
         return kvs_err(err, KVS_EEXIST,
                        "its slot is in another partition. Remove partition_key from its "
@@ -358,17 +358,17 @@ static int hidden_repair(struct large_key *k, const char **ret_state, struct kvs
         rc = t->txn.put(&t->txn, &k->head, 0);
     }
     *ret_state = "restored";
-    transaction_scope(t, scope);
+    invocation_scope(t, scope);
     rc = rc != 0 ? rc : t->txn.del(&t->txn, former.head.key);
     if (rc != 0 || !is_large) {
         return rc;
     }
     rc = key_release(&former);
-    transaction_scope(t, NO_SCOPE);
+    invocation_scope(t, NO_SCOPE);
     return rc != 0 ? rc : key_repair(k, ret_state, err); /* it may be torn as well */
 }
 
-int keys_repair_task(struct transaction *t, struct kvs_error *err)
+int keys_repair_task(struct invocation *t, struct kvs_error *err)
 {
     struct large_key k = {t,
                           .head = {t->call->input, .content_type = kvs_slice_str(KVS_PART_TYPE)}};

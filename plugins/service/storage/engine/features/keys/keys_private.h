@@ -13,7 +13,7 @@
 
 /* A key that a task works on. */
 struct large_key {
-    struct transaction *t;
+    struct invocation *t;
     const struct layout *layout;
     struct kvs_txn_item head; /* it need not be stored */
     struct kvs_head told;
@@ -25,7 +25,7 @@ static inline void *key_state(const struct large_key *k)
 }
 
 /* Counts a step of a long loop. Returns 0 or KVS_ECANCELED. */
-static inline int pace_step(struct transaction *t, uint64_t *count)
+static inline int pace_step(struct invocation *t, uint64_t *count)
 {
     return ++*count % PACE_STEPS == 0 && txn_pace(&t->txn) == KVS_PACE_STOP ? KVS_ECANCELED : 0;
 }
@@ -45,9 +45,9 @@ int key_has_scope(const struct large_key *k, struct kvs_slice scope);
 /* Has its parts deleted, unless it is installed. */
 int key_release(const struct large_key *k);
 /* Deletes up to `most` parts, and after the last one the marker. Returns 1 if some are left. */
-int parts_erase(struct transaction *t, const struct kvs_layout *l, struct kvs_slice id,
+int parts_erase(struct invocation *t, const struct kvs_layout *l, struct kvs_slice id,
                 uint64_t most);
 /* Returns rc. If that is the code of a write, `err` says what to do. */
-int refusal_explain(const struct transaction *t, int rc, struct kvs_error *err);
+int refusal_explain(const struct invocation *t, int rc, struct kvs_error *err);
 
 #endif

@@ -204,7 +204,7 @@ static int load_advance(struct load *l, struct kvs_error *err)
     return has_flag(l, LOAD_LAST) ? load_finish(l, err) : lease_renew(l, LEASE_MS);
 }
 
-int keys_load_task(struct transaction *t, struct kvs_error *err)
+int keys_load_task(struct invocation *t, struct kvs_error *err)
 {
     static const char *const STATES[] = {LOAD_STATES};
     struct load l = {.key.t = t, .txn = &t->txn};

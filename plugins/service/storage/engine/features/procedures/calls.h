@@ -22,8 +22,8 @@
 struct savepoint {
     uint64_t leo;
     size_t len;      /* of the batch that was being filled */
-    uint64_t size;   /* transaction.size */
-    uint64_t writes; /* transaction.writes */
+    uint64_t size;   /* invocation.size */
+    uint64_t writes; /* invocation.writes */
 };
 
 /* What a call has claimed from the account. */
@@ -32,7 +32,7 @@ struct claim {
     uint64_t checked; /* when a write has last asked for room */
 };
 
-struct transaction {
+struct invocation {
     struct kvs_txn txn; /* must be first */
     struct partition *p;
     struct procedure_call *call;
@@ -61,23 +61,23 @@ struct transaction {
 };
 
 /* After any change of the index. */
-static inline void lookups_forget(struct transaction *t)
+static inline void lookups_forget(struct invocation *t)
 {
     t->has_last = t->foreseen_count = 0;
 }
 
-static inline struct transaction *transaction_of(struct kvs_txn *txn)
+static inline struct invocation *invocation_of(struct kvs_txn *txn)
 {
-    return (struct transaction *)txn;
+    return (struct invocation *)txn;
 }
 
-static inline void rely_on(struct transaction *t, enum call_basis basis)
+static inline void rely_on(struct invocation *t, enum call_basis basis)
 {
     t->call->basis = basis > t->call->basis ? basis : t->call->basis;
 }
 
 /* Makes sure that the call is undone and refused, whatever the procedure returns. */
-static inline int cancel(struct transaction *t, int rc)
+static inline int cancel(struct invocation *t, int rc)
 {
     t->canceled = t->canceled != 0 ? t->canceled : rc;
     return KVS_ECANCELED;
@@ -91,18 +91,18 @@ static inline int is_key(struct kvs_slice key)
 /* ---- reads.c, writes.c ----------------------------------------------------------------------- */
 
 /* Set the members of t->txn. */
-void reads_offer(struct transaction *t);
-void writes_offer(struct transaction *t);
+void reads_offer(struct invocation *t);
+void writes_offer(struct invocation *t);
 
 /* The item with this key, as the call sees it, or NULL. Sets t->last to its newest version. */
-struct item *look_up(struct transaction *t, struct kvs_slice key);
+struct item *look_up(struct invocation *t, struct kvs_slice key);
 void item_tell(const struct partition *p, const struct item *it, struct kvs_txn_item *ret,
                char room[KVS_KEY_SIZE_MAX]);
-void undo_to(struct transaction *t, struct savepoint to);
+void undo_to(struct invocation *t, struct savepoint to);
 /* Sets t->batch, before the first record. Returns 0, or KVS_ECANCELED. */
-int write_begin(struct transaction *t);
+int write_begin(struct invocation *t);
 /* Why the partition takes no writes of this call, or 0. */
-int write_refusal(const struct transaction *t);
+int write_refusal(const struct invocation *t);
 /* Seals the open batch if a whole call might not fit into it. That cannot wait until the first
  * write: if the journal refuses the batch, versions are freed that the call may have seen. */
 int batch_prepare(struct partition *p);
@@ -110,13 +110,13 @@ int batch_prepare(struct partition *p);
 /* ---- parts.c --------------------------------------------------------------------------------- */
 
 /* For a call that `shares_parts`: whether this part, or this new marker, has no partition key. */
-int part_is_shared(const struct transaction *t, struct kvs_slice key);
-int marker_is_shared(const struct transaction *t, const struct write_op *put);
+int part_is_shared(const struct invocation *t, struct kvs_slice key);
+int marker_is_shared(const struct invocation *t, const struct write_op *put);
 /* kvs_txn.parts_can_follow */
 int parts_can_follow(struct kvs_txn *txn, struct kvs_slice marker, struct kvs_slice head);
 
 /* That of the item which the call sees under this key. */
-static inline struct kvs_slice partition_key_for(const struct transaction *t, struct kvs_slice key)
+static inline struct kvs_slice partition_key_for(const struct invocation *t, struct kvs_slice key)
 {
     return KVS_UNLIKELY(t->shares_parts) && part_is_shared(t, key) ? kvs_slice(NULL, 0)
                                                                    : t->call->partition_key;
@@ -124,26 +124,28 @@ static inline struct kvs_slice partition_key_for(const struct transaction *t, st
 
 /* ---- room.c ---------------------------------------------------------------------------------- */
 
-void room_offer(struct transaction *t);
+void room_offer(struct invocation *t);
 /* Whether a write of this size and with these KVS_PUT_* flags is allowed. */
-int room_allows(struct transaction *t, size_t size, uint32_t flags);
+int room_allows(struct invocation *t, size_t size, uint32_t flags);
 /* Corrects the account after writes were undone, and at the end of the call. */
-void room_settle(struct transaction *t, int has_ended);
+void room_settle(struct invocation *t, int has_ended);
 
 /* ---- repeats.c ------------------------------------------------------------------------------- */
 
 /* Called for such a call when its procedure has returned. May cancel and undo it. */
-void response_keep(struct transaction *t);
+void response_keep(struct invocation *t);
 
 /* ---- run.c ----------------------------------------------------------------------------------- */
 
-void transaction_begin(struct transaction *t, struct partition *p, struct procedure_call *call);
+void invocation_begin(struct invocation *t, struct partition *p, struct procedure_call *call);
 /* From now on, the call has this partition key, or none. */
-void transaction_scope(struct transaction *t, struct kvs_slice partition_key);
-/* Implements kvs_txn.choose_id; in keys/ids.c. */
+void invocation_scope(struct invocation *t, struct kvs_slice partition_key);
+/* In a table with slots, whether the key belongs to this partition; in keys/ids.c. */
+int key_is_here(const struct invocation *t, struct kvs_slice key);
+/* Implements kvs_txn.choose_id; also there. */
 void txn_choose_id(struct kvs_txn *txn, struct kvs_slice head, char *id, uint32_t size);
 /* Runs the procedure, and undoes its writes if it fails or is canceled. */
-void transaction_run(struct transaction *t);
+void invocation_run(struct invocation *t);
 
 /* ---- long.c ---------------------------------------------------------------------------------- */
 

@@ -18,22 +18,16 @@
 
 struct long_call {
     struct fiber fiber;   /* must be first */
-    uint64_t begin;       /* the end of the log before the call */
     uint64_t used_ns;     /* processor time of the former slices */
     uint64_t slice_ns;    /* when this one began */
     uint32_t must_end;    /* it gives way no more */
     struct batch *pieces; /* when it has ended: its batches, sealed, the oldest first */
-    struct transaction t;
+    struct invocation t;
 };
-
-uint64_t long_call_begin(const struct partition *p)
-{
-    return p->long_call->begin;
-}
 
 uint64_t txn_pace(struct kvs_txn *txn)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     struct long_call *c = t->slices;
     uint64_t turn_ns = t->p->conf.calls.turn_ns, now_ns = kvs_mono_ns(t->p->host);
 
@@ -54,7 +48,7 @@ uint64_t txn_pace(struct kvs_txn *txn)
 /* Seals the batches. They all get the same time, so that no restore divides them. */
 static void pieces_seal(struct long_call *c)
 {
-    struct transaction *t = &c->t;
+    struct invocation *t = &c->t;
     uint64_t now_ms = kvs_now_ms(t->p->host);
 
     while (t->batch != NULL) {
@@ -77,7 +71,7 @@ static void run(struct fiber *f)
 {
     struct long_call *c = (struct long_call *)f;
 
-    transaction_run(&c->t);
+    invocation_run(&c->t);
     pieces_seal(c);
 }
 
@@ -97,11 +91,10 @@ int long_begin(struct partition *p, struct procedure_call *call)
         return KVS_ENOMEM;
     }
     kvs_buf_clear(&call->output);
-    transaction_begin(&c->t, p, call);
+    invocation_begin(&c->t, p, call);
     c->t.slices = c;
-    c->begin = p->leo;
     p->long_call = c;
-    purge_end(p);
+    log_occupy(p);
     turn_soon(p);
     return CALL_IS_LONG;
 }
@@ -136,12 +129,13 @@ static void long_end(struct partition *p)
         c->t.canceled = write_refusal(&c->t); /* it may have changed since the first write */
     }
     if (c->t.canceled != 0) {
-        roll_back(p, c->begin);
+        roll_back(p, p->occupied_from);
     }
     room_settle(&c->t, 1);
     /* The response must wait for the records before the journal can refuse them. */
     call->ran(call, p, c->t.canceled);
     p->long_call = NULL;
+    p->is_occupied = 0;
     p->turns.spent_ns += c->used_ns;
     fiber_fini(&c->fiber);
     kvs_free(p->host, &storage_other, c, sizeof *c);

@@ -16,7 +16,7 @@
 
 /* The key of the marker with the id of this marker or part; otherwise empty. Earlier builds of
  * procedure-redis have no layout. */
-static struct kvs_slice marker_key(const struct transaction *t, struct kvs_slice key,
+static struct kvs_slice marker_key(const struct invocation *t, struct kvs_slice key,
                                    char room[ID_KEY_MAX])
 {
     const struct kvs_txn_item part = {key, .content_type = kvs_slice_str(KVS_PART_TYPE)};
@@ -38,7 +38,7 @@ static struct kvs_slice marker_key(const struct transaction *t, struct kvs_slice
     return id_key(l->of->marker_prefix, layout_id(l->of, key), room);
 }
 
-static const struct item *live_find(const struct transaction *t, struct kvs_slice key,
+static const struct item *live_find(const struct invocation *t, struct kvs_slice key,
                                     struct kvs_slice partition_key)
 {
     const struct item *it = newest_version(t->p, key, partition_key);
@@ -47,7 +47,7 @@ static const struct item *live_find(const struct transaction *t, struct kvs_slic
 }
 
 /* The marker without a partition key that has the id of this marker or entry, or NULL. */
-static const struct item *marker_find(const struct transaction *t, struct kvs_slice key)
+static const struct item *marker_find(const struct invocation *t, struct kvs_slice key)
 {
     char room[ID_KEY_MAX];
 
@@ -55,7 +55,7 @@ static const struct item *marker_find(const struct transaction *t, struct kvs_sl
     return key.len == 0 ? NULL : live_find(t, key, kvs_slice(NULL, 0));
 }
 
-int part_is_shared(const struct transaction *t, struct kvs_slice key)
+int part_is_shared(const struct invocation *t, struct kvs_slice key)
 {
     const struct item *it = marker_find(t, key);
     struct kvs_txn_item marker;
@@ -68,7 +68,7 @@ int part_is_shared(const struct transaction *t, struct kvs_slice key)
     return kvs_slice_eq(marker.value, t->call->partition_key);
 }
 
-static int shares_new_parts(const struct transaction *t, struct kvs_slice head)
+static int shares_new_parts(const struct invocation *t, struct kvs_slice head)
 {
     const struct table_limits *l = &t->p->conf.limits;
     int is_shared =
@@ -77,7 +77,7 @@ static int shares_new_parts(const struct transaction *t, struct kvs_slice head)
     return is_shared && kvs_slice_eq(head, t->call->partition_key);
 }
 
-int marker_is_shared(const struct transaction *t, const struct write_op *put)
+int marker_is_shared(const struct invocation *t, const struct write_op *put)
 {
     char room[ID_KEY_MAX];
 
@@ -88,7 +88,7 @@ int marker_is_shared(const struct transaction *t, const struct write_op *put)
 
 int parts_can_follow(struct kvs_txn *txn, struct kvs_slice marker, struct kvs_slice head)
 {
-    const struct transaction *t = transaction_of(txn);
+    const struct invocation *t = invocation_of(txn);
 
     return !t->shares_parts || (!part_is_shared(t, marker) && !shares_new_parts(t, head));
 }

@@ -5,8 +5,8 @@
  * The records of a call are committed together: they are in one batch, or in one unit (unit.c). A
  * transaction notes whether it has seen anything that is not committed, tombstones included. If so,
  * its response waits like that of a write. Otherwise it is a strong read (R14). */
-#ifndef STORAGE_TRANSACTION_H
-#define STORAGE_TRANSACTION_H
+#ifndef STORAGE_PROCEDURES_H
+#define STORAGE_PROCEDURES_H
 
 #include "kvs/procedure.h"
 #include "partition.h"
@@ -27,9 +27,9 @@ struct call_number {
     uint32_t first_epoch; /* of the leader to which that was sent */
 };
 
-struct transaction;
+struct invocation;
 /* Work of storage itself that needs a transaction. It returns what a procedure would. */
-typedef int task_fn(struct transaction *t, struct kvs_error *err);
+typedef int task_fn(struct invocation *t, struct kvs_error *err);
 
 struct procedure_call {
     /* Without operations. The caller sets acks, verdict, arena and cb, and may set an idempotency

@@ -32,7 +32,7 @@ void item_tell(const struct partition *p, const struct item *it, struct kvs_txn_
 
 static void txn_see_expiry(struct kvs_txn *txn)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
 
     if (may_lack_renewals(t->p)) {
         rely_on(t, BASIS_PENDING);
@@ -40,7 +40,7 @@ static void txn_see_expiry(struct kvs_txn *txn)
 }
 
 /* Returns this version if it is an item that exists. The response depends on it either way. */
-static struct item *see(struct transaction *t, struct item *newest)
+static struct item *see(struct invocation *t, struct item *newest)
 {
     rely_on(t, newest != NULL && item_pending(t->p, newest) ? BASIS_PENDING : BASIS_COMMITTED);
     if (newest == NULL || (newest->flags & ITEM_TOMBSTONE) != 0 || newest->type == TYPE_NOTE) {
@@ -56,7 +56,7 @@ static struct item *see(struct transaction *t, struct item *newest)
 /* Not for a long call: tombstones may be freed while it pauses. */
 static void txn_foresee(struct kvs_txn *txn, const struct kvs_slice *keys, uint32_t count)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     struct kvs_slice names[KVS_FORESEEN_MAX];
     size_t names_len = 0, keys_len = 0;
     char room[2 * NAME_SIZE_MAX];
@@ -79,7 +79,7 @@ static void txn_foresee(struct kvs_txn *txn, const struct kvs_slice *keys, uint3
 }
 
 /* The procedure may have skipped one of the keys that it has foreseen. */
-static struct item *newest_find(struct transaction *t, struct kvs_slice key)
+static struct item *newest_find(struct invocation *t, struct kvs_slice key)
 {
     for (uint32_t i = t->foreseen_at; i < t->foreseen_count && i <= t->foreseen_at + 1; i++) {
         if (kvs_slice_eq(t->foreseen_keys[i], key)) {
@@ -90,7 +90,7 @@ static struct item *newest_find(struct transaction *t, struct kvs_slice key)
     return newest_version(t->p, key, partition_key_for(t, key));
 }
 
-struct item *look_up(struct transaction *t, struct kvs_slice key)
+struct item *look_up(struct invocation *t, struct kvs_slice key)
 {
     if (!is_key(key)) {
         return NULL;
@@ -104,7 +104,7 @@ struct item *look_up(struct transaction *t, struct kvs_slice key)
     return see(t, t->last);
 }
 
-static int tell_found(struct transaction *t, const struct item *it, struct kvs_slice key,
+static int tell_found(struct invocation *t, const struct item *it, struct kvs_slice key,
                       struct kvs_txn_item *ret)
 {
     char room[KVS_KEY_SIZE_MAX];
@@ -118,7 +118,7 @@ static int tell_found(struct transaction *t, const struct item *it, struct kvs_s
 
 static int txn_peek(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_item *ret)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
 
     access_count(t->p, key, t->call->partition_key);
     return tell_found(t, look_up(t, key), key, ret);
@@ -126,7 +126,7 @@ static int txn_peek(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_it
 
 static int txn_get(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_item *ret)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     struct item *it = look_up(t, key);
 
     t->p->reads++;
@@ -137,14 +137,14 @@ static int txn_get(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_ite
 
 static void txn_use(struct kvs_txn *txn, struct kvs_slice key)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
 
     change_count(t->p, look_up(t, key));
 }
 
 static uint64_t txn_identity(struct kvs_txn *txn, struct kvs_slice key)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     const struct item *it = look_up(t, key);
     uint64_t parts[] = {t->p->rollback_count, it == NULL ? UINT64_MAX : item_offset(it),
                         it == NULL ? 0 : item_version(t->p, it).epoch};
@@ -188,7 +188,7 @@ static uint64_t deletes_count(struct deletes *all, struct kvs_slice name)
 
 static uint64_t txn_stamp(struct kvs_txn *txn, struct kvs_slice key)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     const struct item *it = look_up(t, key);
     struct partition *p = t->p;
     char room[NAME_SIZE_MAX];
@@ -211,23 +211,22 @@ static uint64_t txn_stamp(struct kvs_txn *txn, struct kvs_slice key)
 
 static void txn_count(struct kvs_txn *txn, struct kvs_txn_counts *ret)
 {
-    struct transaction *t = transaction_of(txn);
-    struct partition_stats st;
+    struct invocation *t = invocation_of(txn);
+    struct partition *p = t->p;
 
-    expiry_settle(t->p);
-    partition_stats(t->p, &st);
-    rely_on(t, st.hw < st.leo ? BASIS_PENDING : BASIS_COMMITTED);
-    *ret = (struct kvs_txn_counts){.items = st.item_count - t->p->part_count,
-                                   .expiring = st.expiring,
-                                   .memory_bytes = st.memory_bytes,
-                                   .hits = st.hits,
-                                   .misses = st.misses,
-                                   .evictions = st.evictions};
+    expiry_settle(p);
+    rely_on(t, p->hw < p->leo ? BASIS_PENDING : BASIS_COMMITTED);
+    *ret = (struct kvs_txn_counts){.items = p->item_count - p->part_count,
+                                   .expiring = expiry_count(p),
+                                   .memory_bytes = partition_holding(p).all,
+                                   .hits = p->hits,
+                                   .misses = p->misses,
+                                   .evictions = p->evictions};
 }
 
 /* ---- walks ----------------------------------------------------------------------------------- */
 
-static int is_ours(const struct transaction *t, const struct item *it, struct kvs_slice key)
+static int is_ours(const struct invocation *t, const struct item *it, struct kvs_slice key)
 {
     struct kvs_slice name = item_name(it), wanted = partition_key_for(t, key);
 
@@ -238,13 +237,13 @@ static int is_ours(const struct transaction *t, const struct item *it, struct kv
                                           item_partition_key_len(it)));
 }
 
-static void step(const struct transaction *t, struct walk *w)
+static void step(const struct invocation *t, struct walk *w)
 {
     (w->is_backward ? t->p->conf.index->prev : t->p->conf.index->next)(&w->at);
 }
 
 /* Moves to the next entry that counts for ranks, however many deleted items lie between. */
-static void leap(struct transaction *t, struct walk *w)
+static void leap(struct invocation *t, struct walk *w)
 {
     const struct partition *p = t->p;
     uint64_t rank = p->conf.index->rank(p->index, item_name(w->at.entry));
@@ -254,7 +253,7 @@ static void leap(struct transaction *t, struct walk *w)
 }
 
 /* Moves on to the first item that the call may see, starting with the current entry. */
-static int settle(struct transaction *t, struct kvs_txn_cursor *c)
+static int settle(struct invocation *t, struct kvs_txn_cursor *c)
 {
     struct walk *w = (struct walk *)c->opaque;
 
@@ -309,7 +308,7 @@ static struct kvs_slice name_behind_all(struct kvs_slice prefix, char room[NAME_
 static int txn_seek(struct kvs_txn *txn, struct kvs_txn_cursor *c, struct kvs_slice prefix,
                     struct kvs_slice key, uint32_t how)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     struct walk *w = (struct walk *)c->opaque;
     uint32_t is_backward = (how & KVS_WALK_BACKWARD) != 0, is_after = (how & KVS_WALK_AFTER) != 0;
     struct kvs_slice bound;
@@ -337,7 +336,7 @@ static int txn_seek(struct kvs_txn *txn, struct kvs_txn_cursor *c, struct kvs_sl
 
 static int txn_next(struct kvs_txn *txn, struct kvs_txn_cursor *c)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     struct walk *w = (struct walk *)c->opaque;
 
     if (w->at.entry == NULL) {
@@ -354,7 +353,7 @@ static int txn_next(struct kvs_txn *txn, struct kvs_txn_cursor *c)
 
 static uint64_t txn_rank(struct kvs_txn *txn, struct kvs_slice key)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     char room[NAME_SIZE_MAX];
 
     rely_on(t, BASIS_COMMITTED);
@@ -367,7 +366,7 @@ static uint64_t txn_rank(struct kvs_txn *txn, struct kvs_slice key)
 static int txn_seek_rank(struct kvs_txn *txn, struct kvs_txn_cursor *c, struct kvs_slice prefix,
                          uint64_t rank, uint32_t how)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     struct walk *w = (struct walk *)c->opaque;
 
     *w = (struct walk){.prefix = prefix, .is_backward = (how & KVS_WALK_BACKWARD) != 0};
@@ -380,7 +379,7 @@ static int txn_seek_rank(struct kvs_txn *txn, struct kvs_txn_cursor *c, struct k
 
 static void txn_wait(struct kvs_txn *txn, struct kvs_slice key, uint64_t limit_ms)
 {
-    struct procedure_call *call = transaction_of(txn)->call;
+    struct procedure_call *call = invocation_of(txn)->call;
 
     /* No item can have a longer key, but the call must wait all the same. */
     key.len = key.len < KVS_KEY_SIZE_MAX ? key.len : KVS_KEY_SIZE_MAX;
@@ -392,24 +391,23 @@ static void txn_wait(struct kvs_txn *txn, struct kvs_slice key, uint64_t limit_m
 static void txn_wake(struct kvs_txn *txn, struct kvs_slice key)
 {
     if (is_key(key)) {
-        watches_wake(transaction_of(txn)->p, key);
+        watches_wake(invocation_of(txn)->p, key);
     }
 }
 
-static int hidden_delete(struct transaction *t, struct kvs_slice key,
-                         struct kvs_slice partition_key)
+static int hidden_delete(struct invocation *t, struct kvs_slice key, struct kvs_slice partition_key)
 {
     int rc;
 
-    transaction_scope(t, partition_key);
+    invocation_scope(t, partition_key);
     rc = t->txn.del(&t->txn, key);
-    transaction_scope(t, kvs_slice(NULL, 0));
+    invocation_scope(t, kvs_slice(NULL, 0));
     return rc;
 }
 
 static int txn_del_hidden(struct kvs_txn *txn, struct kvs_slice end, uint32_t max)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     const struct kvs_index_ops *index = t->p->conf.index;
     char name_room[NAME_SIZE_MAX], key_room[KVS_KEY_SIZE_MAX];
     struct kvs_index_cursor at;
@@ -445,7 +443,7 @@ static int txn_del_hidden(struct kvs_txn *txn, struct kvs_slice end, uint32_t ma
     return (int)count;
 }
 
-void reads_offer(struct transaction *t)
+void reads_offer(struct invocation *t)
 {
     const struct kvs_index_ops *index = t->p->conf.index;
 

@@ -111,7 +111,7 @@ int partition_recall(struct partition *p, struct procedure_call *call)
 /* ---- remembering ----------------------------------------------------------------------------- */
 
 /* Returns NULL if out of memory. A response beyond `size_max` is replaced by a mark. */
-static struct answer *response_new(const struct transaction *t, size_t size_max)
+static struct answer *response_new(const struct invocation *t, size_t size_max)
 {
     const struct procedure_call *call = t->call;
     const struct kvs_error *refusal = &call->refusal;
@@ -138,7 +138,7 @@ static struct answer *response_new(const struct transaction *t, size_t size_max)
     return a;
 }
 
-static void keep_here(const struct transaction *t)
+static void keep_here(const struct invocation *t)
 {
     const struct call_number *n = &t->call->number;
     struct partition *p = t->p;
@@ -153,7 +153,7 @@ static void keep_here(const struct transaction *t)
     partition_post(p);
 }
 
-static int keep_in_log(struct transaction *t, struct batch *b)
+static int keep_in_log(struct invocation *t, struct batch *b)
 {
     const struct procedure_call *call = t->call;
     struct partition *p = t->p;
@@ -188,7 +188,7 @@ static int is_final(int code)
     return code == 0 || code == KVS_EINVAL || code == KVS_ENOTFOUND || code == KVS_ECONFLICT;
 }
 
-void response_keep(struct transaction *t)
+void response_keep(struct invocation *t)
 {
     const struct procedure_call *call = t->call;
     int has_written = t->batch != NULL && t->p->leo > t->start.leo;

@@ -11,14 +11,14 @@
 #define WRITE_OVERHEAD 64u /* of a pending version, besides its item and record */
 
 /* What the call has besides its items. */
-static uint64_t claim_of(const struct transaction *t)
+static uint64_t claim_of(const struct invocation *t)
 {
     uint64_t outgrown = t->size < OUTGROWN_MAX ? t->size : OUTGROWN_MAX;
 
     return t->held_bytes + t->size + outgrown + t->writes * WRITE_OVERHEAD;
 }
 
-static void claim_set(struct transaction *t, uint64_t bytes)
+static void claim_set(struct invocation *t, uint64_t bytes)
 {
     partition_post(t->p);
     account_claim(t->p->conf.account, (int64_t)(bytes - t->claim.bytes));
@@ -27,7 +27,7 @@ static void claim_set(struct transaction *t, uint64_t bytes)
 }
 
 /* What was reserved stays with the call, even if records from other leaders fill the server. */
-static struct balance balance_of(struct transaction *t)
+static struct balance balance_of(struct invocation *t)
 {
     uint64_t spent = claim_of(t) + t->size;
     struct balance b;
@@ -41,13 +41,13 @@ static struct balance balance_of(struct transaction *t)
 }
 
 /* Whether a write of this size has to ask the account. */
-static int is_due(const struct transaction *t, size_t size)
+static int is_due(const struct invocation *t, size_t size)
 {
     return claim_of(t) + size >= t->claim.checked + CLAIM_STEP;
 }
 
 /* A removal needs memory until its commit, too. */
-static int room_for_removal(struct transaction *t)
+static int room_for_removal(struct invocation *t)
 {
     if (!is_due(t, 0)) {
         return 1;
@@ -57,7 +57,7 @@ static int room_for_removal(struct transaction *t)
     return account_ask(t->p->conf.account, FOR_REMOVAL, t->claim.bytes) == GRANTED;
 }
 
-int room_allows(struct transaction *t, size_t size, uint32_t flags)
+int room_allows(struct invocation *t, size_t size, uint32_t flags)
 {
     int is_full = t->call->wb.verdict != GRANTED;
     struct balance b;
@@ -80,7 +80,7 @@ int room_allows(struct transaction *t, size_t size, uint32_t flags)
 
 static int txn_hold(struct kvs_txn *txn, uint64_t bytes)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     int is_less = bytes < t->held_bytes;
 
     t->held_bytes = bytes;
@@ -92,21 +92,21 @@ static int txn_hold(struct kvs_txn *txn, uint64_t bytes)
 
 static void txn_memory(struct kvs_txn *txn, struct kvs_txn_memory *ret)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
     /* Upkeep claims nothing, since nothing would settle its claim. */
     struct balance b = t->call->is_upkeep ? account_balance(t->p->conf.account) : balance_of(t);
 
     *ret = (struct kvs_txn_memory){b.used, account_limit(t->p->conf.account), b.room};
 }
 
-void room_offer(struct transaction *t)
+void room_offer(struct invocation *t)
 {
     t->txn.hold = txn_hold;
     t->txn.memory = txn_memory;
     t->txn.wanted_bytes = account_wanted(t->p->conf.account);
 }
 
-void room_settle(struct transaction *t, int has_ended)
+void room_settle(struct invocation *t, int has_ended)
 {
     if (t->claim.bytes != 0) {
         claim_set(t, has_ended ? 0 : claim_of(t));

@@ -11,7 +11,7 @@
 
 static int txn_confirm(struct kvs_txn *txn)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
 
     if (t->call->is_confirmed || partition_may_read(t->p, READ_COMMITTED)) {
         t->call->is_confirmed = 1;
@@ -23,7 +23,7 @@ static int txn_confirm(struct kvs_txn *txn)
 
 static void txn_expect_long(struct kvs_txn *txn)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
 
     if (t->slices == NULL && t->call->ran != NULL) {
         (void)cancel(t, CALL_IS_LONG);
@@ -32,10 +32,10 @@ static void txn_expect_long(struct kvs_txn *txn)
 
 static void txn_advise_split(struct kvs_txn *txn)
 {
-    transaction_of(txn)->p->has_rewritten = 1;
+    invocation_of(txn)->p->has_rewritten = 1;
 }
 
-void transaction_scope(struct transaction *t, struct kvs_slice partition_key)
+void invocation_scope(struct invocation *t, struct kvs_slice partition_key)
 {
     const uint32_t of_slots = KVS_TXN_SLOTS | KVS_TXN_SLOTS_WARN;
     const struct partition *p = t->p;
@@ -60,11 +60,11 @@ void transaction_scope(struct transaction *t, struct kvs_slice partition_key)
     }
 }
 
-void transaction_begin(struct transaction *t, struct partition *p, struct procedure_call *call)
+void invocation_begin(struct invocation *t, struct partition *p, struct procedure_call *call)
 {
     int is_time_in_doubt = kvs_clock_latest(p->host) != 0;
 
-    memset(t, 0, offsetof(struct transaction, last_key));
+    memset(t, 0, offsetof(struct invocation, last_key));
     t->p = p;
     t->call = call;
     t->begun_ns = kvs_mono_ns(p->host);
@@ -82,7 +82,7 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.flags |= p->conf.limits.syncs_later ? KVS_TXN_SYNCS_LATER : 0;
     t->txn.parts_can_follow = parts_can_follow;
     t->txn.choose_id = txn_choose_id;
-    transaction_scope(t, call->partition_key);
+    invocation_scope(t, call->partition_key);
     t->txn.table = call->table;
     t->txn.caller_tables = call->caller_tables;
     t->txn.caller_restrictions = call->caller_restrictions;
@@ -110,7 +110,7 @@ static void count_leaving(struct partition *p)
     }
 }
 
-void transaction_run(struct transaction *t)
+void invocation_run(struct invocation *t)
 {
     struct procedure_call *call = t->call;
     struct kvs_error *refusal = &call->refusal;
@@ -127,7 +127,7 @@ void transaction_run(struct transaction *t)
         const struct kvs_slice partition_key = call->partition_key;
 
         rc = call->task(t, refusal);
-        transaction_scope(t, partition_key); /* it may run again */
+        invocation_scope(t, partition_key); /* it may run again */
     } else {
         rc = call->procedure.ops->run(procedure_state(p, call->procedure), &t->txn, call->input,
                                       &call->output, refusal);
@@ -157,7 +157,7 @@ void transaction_run(struct transaction *t)
 
 int partition_run(struct partition *p, struct procedure_call *call)
 {
-    struct transaction t;
+    struct invocation t;
     int rc;
 
     if (p->closing || !takes_writes(p)) {
@@ -173,8 +173,8 @@ int partition_run(struct partition *p, struct procedure_call *call)
         return rc;
     }
     procedures_check(p);
-    transaction_begin(&t, p, call);
-    transaction_run(&t);
+    invocation_begin(&t, p, call);
+    invocation_run(&t);
     room_settle(&t, 1);
     p->turns.spent_ns += kvs_mono_ns(p->host) - t.begun_ns;
     return t.canceled == CALL_IS_LONG ? long_begin(p, call) : t.canceled;
@@ -212,13 +212,13 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s, stru
     struct procedure_call call = {
         .wb = {.acks = 2, .arena = &arena}, .table = table, .is_upkeep = 1};
     uint64_t work = p->work;
-    struct transaction t;
+    struct invocation t;
     int wish;
 
     if (s->ops->upkeep == NULL || batch_prepare(p) != 0) {
         return 0;
     }
-    transaction_begin(&t, p, &call);
+    invocation_begin(&t, p, &call);
     t.txn.flags |= has_clients ? KVS_TXN_HAS_CLIENTS : 0;
     kvs_arena_init(&arena, p->host, NULL, 0);
     wish = s->ops->upkeep(s->state, &t.txn);
@@ -266,16 +266,16 @@ enum kvs_upkeep partition_upkeep(struct partition *p, struct kvs_slice table, in
     return next;
 }
 
-static void reading_begin(struct transaction *t, struct partition *p, struct procedure_call *call)
+static void reading_begin(struct invocation *t, struct partition *p, struct procedure_call *call)
 {
     call->is_read_only = call->is_upkeep = 1;
-    transaction_begin(t, p, call);
+    invocation_begin(t, p, call);
 }
 
 int partition_hand_over(struct partition *p, struct kvs_slice table)
 {
     struct procedure_call call = {.table = table};
-    struct transaction t;
+    struct invocation t;
     int is_done = 1;
 
     procedures_wake(p);
@@ -291,7 +291,7 @@ int partition_hand_over(struct partition *p, struct kvs_slice table)
 void partition_take_over(struct partition *p)
 {
     struct procedure_call call = {0};
-    struct transaction t;
+    struct invocation t;
 
     procedures_wake(p);
     reading_begin(&t, p, &call);

@@ -2,7 +2,6 @@
  *
  * What procedures write, and how much; see calls.h. */
 #include "calls.h"
-#include "redis_slots.h"
 
 #define PIECE_COUNT       256u /* a unit that reaches its limits has about so many */
 #define PIECE_RECORDS_MAX 16384u
@@ -11,12 +10,12 @@
 KVS_STATIC_ASSERT(TURN_RECORDS + KVS_UNIT_WRITES_MAX < KVS_BATCH_RECORD_MAX, "one batch");
 KVS_STATIC_ASSERT(2 * OPEN_BATCH_SIZE + KVS_UNIT_SIZE_MAX < KVS_BATCH_SIZE_MAX, "one batch");
 
-static struct savepoint savepoint(const struct transaction *t)
+static struct savepoint savepoint(const struct invocation *t)
 {
     return (struct savepoint){t->p->leo, t->batch->buf.len, t->size, t->writes};
 }
 
-void undo_to(struct transaction *t, struct savepoint to)
+void undo_to(struct invocation *t, struct savepoint to)
 {
     if (t->batch == NULL) {
         return;
@@ -45,7 +44,7 @@ static int batch_is_full(const struct batch *b)
     return b->append.count >= TURN_RECORDS || b->buf.len >= OPEN_BATCH_SIZE;
 }
 
-int write_refusal(const struct transaction *t)
+int write_refusal(const struct invocation *t)
 {
     const struct partition *p = t->p;
     uint32_t acks = t->call->wb.acks;
@@ -66,7 +65,7 @@ static int may_have_pieces(const struct partition *p)
     return p->conf.persistence->truncate != NULL;
 }
 
-static int piece_is_full(const struct transaction *t)
+static int piece_is_full(const struct invocation *t)
 {
     const struct batch *b = t->batch;
 
@@ -77,7 +76,7 @@ static int piece_is_full(const struct transaction *t)
 }
 
 /* Gives a long call its next batch. Returns 0 if out of memory. */
-static int piece_begin(struct transaction *t)
+static int piece_begin(struct invocation *t)
 {
     struct batch *b = batch_begin(t->p);
 
@@ -89,7 +88,7 @@ static int piece_begin(struct transaction *t)
 }
 
 /* Makes room for a record of this size. Returns 0, KVS_ETOOMANY or KVS_ECANCELED. */
-static int room_for(struct transaction *t, size_t size)
+static int room_for(struct invocation *t, size_t size)
 {
     uint64_t all = t->size - t->unit.size + size;
 
@@ -106,7 +105,7 @@ static int room_for(struct transaction *t, size_t size)
     return t->is_paced && may_have_pieces(t->p) ? cancel(t, CALL_IS_LONG) : KVS_ETOOMANY;
 }
 
-int write_begin(struct transaction *t)
+int write_begin(struct invocation *t)
 {
     int rc = write_refusal(t);
 
@@ -136,7 +135,7 @@ static int write_code(uint32_t result)
 
 /* A cache makes room after the call. For a unit that is larger than its share, it would evict
  * everything, and then what the unit has written. `it` is the present version, or NULL. */
-static int cache_holds(struct transaction *t, const struct write_op *op, const struct item *it,
+static int cache_holds(struct invocation *t, const struct write_op *op, const struct item *it,
                        uint32_t flags)
 {
     const struct table_limits *l = &t->p->conf.limits;
@@ -156,7 +155,7 @@ static int cache_holds(struct transaction *t, const struct write_op *op, const s
     return 1;
 }
 
-static int write_op(struct transaction *t, struct write_op *op, uint32_t flags)
+static int write_op(struct invocation *t, struct write_op *op, uint32_t flags)
 {
     struct partition *p = t->p;
     size_t size = op->key.len + op->value.len + KVS_KEY_SIZE_MAX + (size_t)2 * RECORD_SIZE_EXTRA;
@@ -171,8 +170,7 @@ static int write_op(struct transaction *t, struct write_op *op, uint32_t flags)
     if (it == NULL && op->kind != WRITE_PUT) {
         return 0;
     }
-    if (it == NULL && t->txn.partition_count > 1 &&
-        redis_item_partition(op->key, t->txn.partition_count) != t->txn.partition) {
+    if (it == NULL && t->txn.partition_count > 1 && !key_is_here(t, op->key)) {
         return KVS_EINVAL;
     }
     if (t->canceled != 0 || (t->batch == NULL && write_begin(t) != 0)) {
@@ -224,25 +222,24 @@ static int txn_put(struct kvs_txn *txn, const struct kvs_txn_item *item, uint32_
                           .content_type = item->content_type,
                           .expires_at_ms = item->expires_at_ms};
 
-    return content_type_ok(op.content_type) ? write_op(transaction_of(txn), &op, flags)
-                                            : KVS_EINVAL;
+    return content_type_ok(op.content_type) ? write_op(invocation_of(txn), &op, flags) : KVS_EINVAL;
 }
 
 static int txn_del(struct kvs_txn *txn, struct kvs_slice key)
 {
-    return write_op(transaction_of(txn), &(struct write_op){.kind = WRITE_DELETE, .key = key}, 0);
+    return write_op(invocation_of(txn), &(struct write_op){.kind = WRITE_DELETE, .key = key}, 0);
 }
 
 static int txn_touch(struct kvs_txn *txn, struct kvs_slice key, uint64_t expires_at_ms)
 {
     struct write_op op = {.kind = WRITE_TOUCH, .key = key, .expires_at_ms = expires_at_ms};
 
-    return write_op(transaction_of(txn), &op, 0);
+    return write_op(invocation_of(txn), &op, 0);
 }
 
 static int txn_begin(struct kvs_txn *txn)
 {
-    struct transaction *t = transaction_of(txn);
+    struct invocation *t = invocation_of(txn);
 
     txn->flags &= ~KVS_TXN_TABLE_FULL;
     t->unit_bytes = 0;
@@ -255,7 +252,7 @@ static int txn_begin(struct kvs_txn *txn)
 
 static void txn_undo(struct kvs_txn *txn)
 {
-    undo_to(transaction_of(txn), transaction_of(txn)->unit);
+    undo_to(invocation_of(txn), invocation_of(txn)->unit);
 }
 
 int batch_prepare(struct partition *p)
@@ -269,7 +266,7 @@ int batch_prepare(struct partition *p)
     return p->leo < p->told ? KVS_ENOSPC : 0;
 }
 
-void writes_offer(struct transaction *t)
+void writes_offer(struct invocation *t)
 {
     const struct call_limits *l = &t->p->conf.calls;
     int is_free = may_have_pieces(t->p);

@@ -2,7 +2,7 @@
  *
  * Adds records to a write that can still be undone; see steps.h. write.c begins drafts that have
  * operations. */
-#include "features/transactions/holders.h"
+#include "features/transactions/transactions_private.h"
 
 /* More than the header of a record, with an origin. */
 #define RECORD_SIZE_SPARE ((size_t)2 * RECORD_SIZE_EXTRA)
@@ -119,13 +119,6 @@ int draft_date(struct partition *p, const struct draft *d, const struct origin *
     }
     kvs_buf_fini(&dated);
     return rc;
-}
-
-void draft_undo(struct partition *p, const struct draft *d)
-{
-    d->batch->buf.len = d->len;
-    d->batch->append.count = d->count;
-    roll_back(p, d->leo);
 }
 
 void draft_keep(struct partition *p, const struct draft *d)

@@ -3,21 +3,14 @@
  * What keeps a request from an item, and how it waits. T1 to T17 are the rules in transactions.md.
  *
  * An intent holds its items until its removal is committed (T7). A reservation makes other writers
- * wait, but exists only in memory, and safety never depends on it (T10).
- *
- * Items are named by *holds*: a hash of the name, whose lowest bit says whether the item is
- * written. A collision of two hashes only makes a request wait. Lists of holds have eight bytes for
- * each, as kvs_buf_u64 writes them. */
+ * wait, but exists only in memory, and safety never depends on it (T10). */
 #ifndef STORAGE_HOLDS_H
 #define STORAGE_HOLDS_H
 
-#include "partition.h"
+#include "operations/hold.h"
 
-#define HOLD_WRITES     1u
 #define HOLD_WAIT_MS    3000u
 #define RESERVED_MS_MAX 2000u
-
-uint64_t hold_of(const struct write_op *op);
 
 enum hold_turn {
     TURN_NOW,
@@ -42,9 +35,6 @@ static inline uint64_t horizon_now(const struct kvs_host *host)
 {
     return kvs_mono_ns(host) + 1;
 }
-
-/* Whether any request may have to wait, or partition_holds_upkeep has work. */
-int partition_has_holds(const struct partition *p);
 
 /* Before partition_write. */
 enum hold_turn partition_await_write(struct partition *p, struct hold_wait *w,

@@ -5,7 +5,7 @@
  * An item that exists has that offset. For missing ones, the partition remembers where the last
  * delete was among all names with the same few bits of their hash. It begins with that when it is
  * first asked, so other partitions pay one test for each delete. */
-#include "features/transactions/holders.h"
+#include "features/transactions/transactions_private.h"
 
 static uint64_t *delete_end_of(const struct partition *p, uint64_t word)
 {

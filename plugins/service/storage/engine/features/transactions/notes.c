@@ -9,7 +9,7 @@
  *   decision  sized idempotency key, u64 hash of the request, sized partition key of the home,
  *             u64 time, u64 tables, varint number of votes, sized votes, then the response
  *   vote      sized partition key, varints: epoch, offset, first id of the table, changes */
-#include "features/transactions/holders.h"
+#include "features/transactions/transactions_private.h"
 
 #include "kvs/hashing.h"
 
@@ -239,12 +239,19 @@ const struct holder *decision_find(const struct partition *p, struct kvs_slice k
     return NULL;
 }
 
-int decision_exists(const struct partition *p, struct kvs_slice key)
+static int decision_exists(const struct partition *p, struct kvs_slice key)
 {
     struct kvs_slice value;
     struct decision d;
 
     return decision_find(p, key, &d, &value) != NULL;
+}
+
+int partition_has_answered(struct partition *p, struct kvs_slice key)
+{
+    const struct answer *a = answer_find(p, key);
+
+    return (a != NULL && a->results_len > 0) || decision_exists(p, key) || trace_exists(p, key);
 }
 
 /* ---- upkeep ---------------------------------------------------------------------------------- */

@@ -5,7 +5,7 @@
  * The read gets the newest versions, and leaves an observer. That notices each new version of the
  * items, each intent that writes one, and their deadlines. If all observers are still quiet after
  * the last partition was read, the items were as they were read at that moment. */
-#include "features/transactions/holders.h"
+#include "features/transactions/transactions_private.h"
 
 #define OBSERVED_MS 15000u
 

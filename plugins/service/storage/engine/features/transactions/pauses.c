@@ -5,7 +5,7 @@
  *
  * A pause is a barrier, like that of a procedure: prepares collide with it, and their next attempt
  * waits for it. It has one hold, by which the home of a transaction finds it. */
-#include "features/transactions/holders.h"
+#include "features/transactions/transactions_private.h"
 #include "times.h"
 
 #define PAUSE_HOLD UINT64_C(0x70617573652d3100)

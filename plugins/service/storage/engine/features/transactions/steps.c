@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Prepares, applies and removes intents, and keeps the decisions of a home; see steps.h. */
-#include "features/transactions/holders.h"
+#include "features/transactions/transactions_private.h"
 
 #define ATTEMPT_MS     60000u /* an attempt whose request has lost its partition ends by itself */
 #define APPLY_KEY_SIZE 21u

@@ -7,32 +7,14 @@
 
 #include "kvs/binary.h"
 #include "layout/record.h"
-
-#define STEP_FAILED   1 /* an operation has failed, and nothing is written */
-#define STEP_COLLIDED 2 /* somebody else has an item, and nothing is written */
-
-/* T2: until an intent is applied, the versions in its results have this epoch. Their offset has
- * the number of the intent above 32 bits, and that of the record below. */
-#define EPOCH_UNKNOWN UINT32_MAX
+#include "operations/draft.h"
 
 /* ---- drafts ---------------------------------------------------------------------------------- */
 
-/* Records in the open batch. draft_undo or draft_end must follow in the same round. */
-struct draft {
-    struct batch *batch;
-    uint64_t leo; /* of the partition before them, like the next two of the batch */
-    size_t len;
-    uint32_t count;
-};
-
-/* Executes the operations of an atomic batch by the rules of a transaction. Unless it returns 0,
- * there is no draft. */
-int draft_begin(struct partition *p, struct write_batch *wb, struct draft *ret_d);
 /* The number of its records. */
 uint32_t draft_count(const struct partition *p, const struct draft *d);
 /* T12: gives its records an origin. At the home, their batch gets no later time. */
 int draft_date(struct partition *p, const struct draft *d, const struct origin *origin);
-void draft_undo(struct partition *p, const struct draft *d);
 int draft_end(struct partition *p, const struct draft *d, struct write_batch *wb);
 /* Calls wb->cb once all that this leader has seen is committed, and it is known to have led. */
 int partition_await_log(struct partition *p, struct write_batch *wb);

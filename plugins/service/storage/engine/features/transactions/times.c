@@ -4,7 +4,7 @@
  * them (T13); see times.h and partition_private.h. */
 #include "times.h"
 
-#include "features/transactions/holders.h"
+#include "features/transactions/transactions_private.h"
 
 #define ELECTION_LEAD_MS 2000u  /* covers the clocks of other servers (R24) */
 #define AHEAD_MS_MAX     60000u /* a later time comes from a clock that was wrong */
@@ -34,17 +34,6 @@ void times_lead(struct partition *p)
 {
     raise_to(&p->times.floor_ms, kvs_now_ms(p->host) + ELECTION_LEAD_MS);
     p->times.stamp += kvs_mono_ns(p->host); /* a restart does not always change the epoch */
-}
-
-void times_note(struct partition *p, const struct origin *origin)
-{
-    if (KVS_LIKELY(origin->time_ms == 0)) {
-        return;
-    }
-    raise_to(&p->times.floor_ms, origin->time_ms);
-    if (origin_is_shared(origin)) {
-        raise_to(&p->times.latest_ms, origin->time_ms);
-    }
 }
 
 uint64_t partition_latest_transaction(struct partition *p)
@@ -83,14 +72,6 @@ void times_limit(struct batch *b, uint64_t time_ms)
 {
     b->time_max_ms = b->time_max_ms != 0 && b->time_max_ms < time_ms ? b->time_max_ms : time_ms;
     dated_add(b->p, time_ms);
-}
-
-uint64_t times_of_batch(struct partition *p, const struct batch *b, uint64_t now_ms)
-{
-    uint64_t time_ms = b->time_max_ms != 0 && b->time_max_ms < now_ms ? b->time_max_ms : now_ms;
-
-    raise_to(&p->times.floor_ms, time_ms);
-    return time_ms;
 }
 
 /* An intent has a holder until its removal is committed, so it also stands for its records while

@@ -9,7 +9,7 @@
  * There is one exception to the order. If callers give up before their turn, the others in a long
  * queue are about to do so, too, and every turn would be wasted. While that lasts, a transaction
  * that arrives goes first. */
-#include "features/transactions/holders.h"
+#include "features/transactions/transactions_private.h"
 
 #define QUEUE_MAX       2048u /* writers of one item; each one walks past the others */
 #define QUEUE_MIN       128u  /* the limit after an overload */
@@ -132,43 +132,6 @@ int partition_has_rival(struct partition *p, uint64_t owner, const struct write_
         held_count++;
     }
     return 0;
-}
-
-/* Those of former leaders count, however late this replica has got them. */
-static int is_before(const struct partition *p, const struct holder *intent, uint64_t horizon)
-{
-    return intent->since_ns < horizon || item_offset(intent->note) < p->epoch_start;
-}
-
-/* An intent before the horizon that has this item, and writes it unless `word` does. */
-static const struct holder *intent_at(const struct partition *p, uint64_t word, uint64_t horizon)
-{
-    for (const struct hold *h = hold_first(p, word); h != NULL; h = hold_next(h)) {
-        if (h->holder->kind == HOLDER_INTENT && ((h->word | word) & HOLD_WRITES) != 0 &&
-            is_before(p, h->holder, horizon)) {
-            return h->holder;
-        }
-    }
-    return NULL;
-}
-
-int item_is_held(const struct partition *p, const struct item *it)
-{
-    return holder_count(p, HOLDER_INTENT) > 0 &&
-           intent_at(p, hold_of_name(item_name(it)) | HOLD_WRITES, UINT64_MAX) != NULL;
-}
-
-int op_is_held(const struct partition *p, const struct write_op *op, uint64_t horizon)
-{
-    const struct item *it;
-
-    if (holder_count(p, HOLDER_INTENT) == 0 ||
-        intent_at(p, hold_of(op) | HOLD_WRITES, horizon) == NULL) {
-        return 0;
-    }
-    it = newest_version(p, op->key, op->partition_key);
-    return intent_at(p, hold_of(op), horizon) != NULL ||
-           (it != NULL && item_expired(it, kvs_now_ms(p->host)));
 }
 
 int holds_bar_procedures(const struct partition *p)
@@ -548,7 +511,7 @@ static const struct holder *intent_first(const struct partition *p, uint64_t hor
 {
     for (const struct holder *h = TAILQ_FIRST(&p->holds->notes); h != NULL;
          h = TAILQ_NEXT(h, link)) {
-        if (h->kind == HOLDER_INTENT && is_before(p, h, horizon) &&
+        if (h->kind == HOLDER_INTENT && intent_is_before(p, h, horizon) &&
             (!must_write || has_writes(h))) {
             return h;
         }

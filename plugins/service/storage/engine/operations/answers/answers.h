@@ -108,12 +108,26 @@ static inline uint32_t answer_place(const struct write_batch *wb, uint32_t i)
 
 /* ---- traces.c -------------------------------------------------------------------------------- */
 
+#define TRACE_NUMBER_BITS 31u
+
+struct trace {
+    uint64_t hash;
+    uint32_t number : TRACE_NUMBER_BITS;
+    uint32_t is_renewed : 1;
+    uint32_t second; /* Unix time of its last response, rounded up */
+};
+
+/* The trace of a response from this time. */
+struct trace trace_dated(struct kvs_slice key, uint64_t time_ms);
+int trace_has_expired(const struct partition *p, const struct trace *t, uint64_t now_ms);
+/* The first trace of the queue from *place on, or NULL. *place, which begins at 0, moves behind it. */
+const struct trace *trace_next(const struct partition *p, uint64_t *place);
+
 /* Call it before a response is dropped. After KVS_ENOMEM, the response must stay. */
 int trace_leave(struct partition *p, const struct answer *a, uint64_t now_ms);
 /* Whether a request with this key, which may be absent, may have been executed already. */
 int trace_exists(const struct partition *p, struct kvs_slice key);
 uint32_t traces_trim(struct partition *p, uint64_t now_ms, uint32_t max);
-uint64_t traces_bytes(const struct partition *p);
 /* Writes the traces from *place on, which begins at 0, as far as they fit. Returns their size. */
 size_t traces_save(const struct partition *p, uint64_t *place, char *to, size_t size);
 /* Returns 0, KVS_ECORRUPT or KVS_ENOMEM. */

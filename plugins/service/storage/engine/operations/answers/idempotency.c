@@ -25,13 +25,6 @@ struct answer *answer_find(struct partition *p, struct kvs_slice key)
     return p->conf.index->get(p->answers, key);
 }
 
-int partition_has_answered(struct partition *p, struct kvs_slice key)
-{
-    const struct answer *a = answer_find(p, key);
-
-    return (a != NULL && a->results_len > 0) || decision_exists(p, key) || trace_exists(p, key);
-}
-
 int partition_knows_retries(const struct partition *p)
 {
     return p->answer_bytes > 0 || p->traces != NULL;
