@@ -192,11 +192,11 @@ static int digest_walk_all(struct world *w, struct digest_walk *walk, uint32_t s
 {
     int rc;
 
-    kvs_buf_init(&walk->after, kvs_mock_host(w->mock), &(struct kvs_mem_tag){"test"});
+    item_walk_init(&walk->items, kvs_mock_host(w->mock));
     for (rc = 1; rc == 1;) {
         rc = partition_digest_step(w->p, walk, slice);
     }
-    kvs_buf_fini(&walk->after);
+    item_walk_reset(&walk->items);
     return rc;
 }
 
@@ -225,13 +225,13 @@ static void test_digest__in_slices__equals_the_whole_unless_more_is_committed(vo
             assert_int_equal(digest_walk_all(&w, &walk, slice), 0);
             assert_true(walk.sum == partition_digest(w.p));
         }
-        kvs_buf_init(&again.after, kvs_mock_host(w.mock), &(struct kvs_mem_tag){"test"});
+        item_walk_init(&again.items, kvs_mock_host(w.mock));
         assert_int_equal(partition_digest_step(w.p, &again, 3), flags == WORLD_HASH ? 0 : 1);
         assert_int_equal(world_submit(&w, &r, &op, 1, 0, 2), 0);
         assert_int_equal(partition_digest_step(w.p, &again, 3), flags == WORLD_HASH ? 0 : 1);
         world_settle(&w);
         assert_int_equal(partition_digest_step(w.p, &again, 3), KVS_ECONFLICT);
-        kvs_buf_fini(&again.after);
+        item_walk_reset(&again.items);
         request_fini(&r);
         assert_true(walk.sum != partition_digest(w.p));
         world_close(&w);

@@ -193,9 +193,9 @@ static int digest_step(struct piece *pc, const struct part *part, char text[24])
 
 static void walk_clear(struct piece *pc)
 {
-    kvs_buf_fini(&pc->walk.after);
+    item_walk_reset(&pc->walk.items);
     memset(&pc->walk, 0, sizeof pc->walk);
-    kvs_buf_init(&pc->walk.after, pc->st->svc->host, &status_memory);
+    item_walk_init(&pc->walk.items, pc->st->svc->host);
 }
 
 /* Reports the partitions of a loop. Looks up the partition again after each slice of a digest,
@@ -249,7 +249,7 @@ void storage_status(void *self, struct kvs_request *req)
         st->pieces[i].st = st;
         st->pieces[i].task.run = piece_run;
         kvs_buf_init(&st->pieces[i].text, host, &status_memory);
-        kvs_buf_init(&st->pieces[i].walk.after, host, &status_memory);
+        item_walk_init(&st->pieces[i].walk.items, host);
     }
     gather_begin(&st->gather, s, host->loop_count, answer);
     gather_here(&st->gather, piece_of);

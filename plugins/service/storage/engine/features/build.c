@@ -9,9 +9,6 @@
  * build, some versions are marked and others are not, so the next build first gives all of them the
  * same mark.
  *
- * An ordered table is read in the order of names. An unordered one is read by scanning its hash
- * table, which may visit an item twice.
- *
  * J15: if an unchecked index has left values out, the leader walks through the items once more to
  * name one of them. Those values may also belong to items that have expired or been replaced. */
 #include <stdio.h>
@@ -57,18 +54,18 @@ static void search(struct partition *p, struct secondary *s, const struct item *
 }
 
 /* Adds all versions of an item that the index does not have yet. */
-static void visit(void *arg, void *entry)
+static enum walk_next visit(void *arg, struct item *newest)
 {
     struct partition *p = arg;
     struct build *b = &p->build;
 
     if (b->searching) {
-        search(p, b->index, version_visible(p, entry, READ_COMMITTED));
-        search(p, b->index, version_visible(p, entry, READ_UNCOMMITTED));
-        return;
+        search(p, b->index, version_visible(p, newest, READ_COMMITTED));
+        search(p, b->index, version_visible(p, newest, READ_UNCOMMITTED));
+        return WALK_ON;
     }
     b->done += !b->evening;
-    for (struct item *v = entry; v != NULL && b->rc == 0; v = version_older(p, v)) {
+    for (struct item *v = newest; v != NULL && b->rc == 0; v = version_older(p, v)) {
         if (!is_marked(p, v) && !b->evening) {
             b->rc = secondary_add(p, b->index, v);
         }
@@ -76,58 +73,14 @@ static void visit(void *arg, void *entry)
             v->flags = (uint8_t)((v->flags & ~ITEM_MARK) | p->mark);
         }
     }
-}
-
-/* Reads the next `max` items. Returns 1 at the end. If out of memory, the next step tries the same
- * items again. */
-static int walk_ordered(struct partition *p, uint32_t max)
-{
-    const struct kvs_index_ops *ops = p->conf.index;
-    uint32_t size = prefetch_size(p);
-    struct kvs_index_cursor c, ahead;
-    struct kvs_slice name;
-
-    ops->seek(p->index, kvs_buf_slice(&p->build.name), KVS_INDEX_GT, &c);
-    ahead = c;
-    for (uint32_t n = 0; n < max && c.entry != NULL; n++) {
-        if (ahead.entry != NULL) {
-            ops->next(&ahead);
-            item_prefetch(ahead.entry, size);
-        }
-        visit(p, c.entry);
-        if (p->build.rc != 0) {
-            return 0;
-        }
-        name = item_name(c.entry);
-        kvs_buf_clear(&p->build.name);
-        kvs_buf_append(&p->build.name, name.ptr, name.len);
-        ops->next(&c);
-    }
-    return c.entry == NULL;
-}
-
-static int walk_unordered(struct partition *p, uint32_t max)
-{
-    for (uint32_t n = 0; n < max; n++) {
-        uint64_t next = items_scan(p, p->build.scan, visit, p);
-
-        if (p->build.rc != 0) {
-            return 0;
-        }
-        p->build.scan = next;
-        if (next == 0) {
-            return 1;
-        }
-    }
-    return 0;
+    return b->rc == 0 ? WALK_ON : WALK_RETRY;
 }
 
 static void search_begin(struct partition *p, struct secondary *s)
 {
     p->build.index = s;
     p->build.searching = 1;
-    p->build.scan = 0;
-    kvs_buf_clear(&p->build.name);
+    item_walk_reset(&p->build.walk);
 }
 
 static void begin(struct partition *p, struct secondary *s)
@@ -136,8 +89,8 @@ static void begin(struct partition *p, struct secondary *s)
     p->build.searching = 0;
     p->build.evening = p->build.uneven;
     p->build.uneven = 0;
-    p->build.scan = p->build.done = 0;
-    kvs_buf_clear(&p->build.name);
+    p->build.done = 0;
+    item_walk_reset(&p->build.walk);
     if (!p->build.evening) {
         p->mark ^= ITEM_MARK;
         s->state = BUILD_RUNNING;
@@ -155,7 +108,7 @@ static void end(struct partition *p)
     }
     s->state = BUILD_READY;
     p->build.index = NULL;
-    kvs_buf_fini(&p->build.name);
+    item_walk_reset(&p->build.walk);
 }
 
 struct index_findings partition_index_findings(const struct partition *p)
@@ -247,7 +200,7 @@ static int build_step(struct partition *p, uint32_t max)
         return 0;
     }
     p->build.rc = 0;
-    is_done = p->conf.index->seek != NULL ? walk_ordered(p, max) : walk_unordered(p, max);
+    is_done = item_walk_step(p, &p->build.walk, max, visit, p) == 1;
     if (is_done || (p->build.searching && p->build.index->is_searched)) {
         end(p);
     }

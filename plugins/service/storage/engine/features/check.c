@@ -24,7 +24,7 @@ static uint64_t digest_of(const struct item *it, uint32_t epoch)
 
 struct digest {
     const struct partition *p;
-    uint64_t sum;
+    uint64_t sum, bytes;
 };
 
 static int digest_visit(void *arg, void *entry)
@@ -32,23 +32,33 @@ static int digest_visit(void *arg, void *entry)
     struct digest *d = arg;
     const struct item *it = version_visible(d->p, entry, READ_COMMITTED);
 
-    d->sum += it == NULL ? 0 : digest_of(it, item_stored_version(d->p, it).epoch);
+    if (it != NULL) {
+        d->sum += digest_of(it, item_stored_version(d->p, it).epoch);
+        d->bytes += item_size(it);
+    }
     return 0;
 }
 
 uint64_t partition_digest(struct partition *p)
 {
-    struct digest d = {p, 0};
+    struct digest d = {.p = p};
 
     (void)p->conf.index->each(p->index, digest_visit, &d);
     return d.sum;
 }
 
+static enum walk_next digest_some(void *digest, struct item *newest)
+{
+    const struct digest *d = digest;
+
+    (void)digest_visit(digest, newest);
+    return d->bytes < DIGEST_BYTES ? WALK_ON : WALK_REST;
+}
+
 int partition_digest_step(struct partition *p, struct digest_walk *walk, uint32_t max)
 {
-    struct kvs_index_cursor c;
-    struct kvs_slice last = {NULL, 0};
-    uint64_t bytes = 0;
+    struct digest d = {.p = p};
+    int rc;
 
     if (!walk->begun) {
         walk->begun = 1;
@@ -57,27 +67,13 @@ int partition_digest_step(struct partition *p, struct digest_walk *walk, uint32_
     if (walk->hw != p->hw) {
         return KVS_ECONFLICT;
     }
-    if (p->conf.index->seek == NULL) {
+    if (p->conf.index->seek == NULL) { /* a scan could count an item twice */
         walk->sum = partition_digest(p);
         return 0;
     }
-    p->conf.index->seek(p->index, kvs_buf_slice(&walk->after), KVS_INDEX_GT, &c);
-    for (uint32_t n = 0; n < max && bytes < DIGEST_BYTES && c.entry != NULL; n++) {
-        const struct item *it = version_visible(p, c.entry, READ_COMMITTED);
-
-        if (it != NULL) {
-            walk->sum += digest_of(it, item_stored_version(p, it).epoch);
-            bytes += item_size(it);
-        }
-        last = item_name(c.entry);
-        p->conf.index->next(&c);
-    }
-    if (c.entry == NULL) {
-        return 0;
-    }
-    kvs_buf_clear(&walk->after);
-    kvs_buf_append(&walk->after, last.ptr, last.len);
-    return walk->after.failed ? KVS_ENOMEM : 1;
+    rc = item_walk_step(p, &walk->items, max, digest_some, &d);
+    walk->sum += d.sum;
+    return rc < 0 ? rc : rc == 0;
 }
 
 uint64_t partition_item_digest(const struct partition *p, const struct item_view *item)

@@ -67,12 +67,9 @@ int partition_copy_begin(struct partition *p, uint64_t offset,
     if (offset < p->hw) {
         return KVS_ESTATE;
     }
-    if (kvs_buf_reserve(&c->name, NAME_SIZE_MAX) == NULL) {
-        c->name.failed = 0;
+    if (item_walk_reserve(&c->walk) != 0) {
         return KVS_ENOMEM;
     }
-    kvs_buf_clear(&c->name);
-    c->scan = 0;
     c->offset = offset;
     c->take = take;
     c->arg = arg;
@@ -92,54 +89,22 @@ int partition_copy_reach(struct partition *p)
     return rc;
 }
 
-static void visit(void *arg, void *entry)
+static enum walk_next visit(void *arg, struct item *newest)
 {
     struct partition *p = arg;
 
-    for (struct item *it = entry; it != NULL; it = version_older(p, it)) {
+    for (struct item *it = newest; it != NULL; it = version_older(p, it)) {
         give(p, it);
     }
-}
-
-/* Reads the next `max` items. Returns 1 at the end. */
-static int walk_ordered(struct partition *p, uint32_t max)
-{
-    const struct kvs_index_ops *ops = p->conf.index;
-    struct kvs_slice last = {NULL, 0};
-    struct kvs_index_cursor at;
-
-    ops->seek(p->index, kvs_buf_slice(&p->copy.name), KVS_INDEX_GT, &at);
-    for (uint32_t n = 0; n < max && at.entry != NULL && !p->copy.rests; n++) {
-        visit(p, at.entry);
-        last = item_name(at.entry);
-        ops->next(&at);
-    }
-    if (last.ptr != NULL) {
-        kvs_buf_clear(&p->copy.name);
-        /* Cannot fail: partition_copy_begin has reserved the memory. */
-        kvs_buf_append(&p->copy.name, last.ptr, last.len);
-    }
-    return at.entry == NULL;
-}
-
-static int walk_unordered(struct partition *p, uint32_t max)
-{
-    for (uint32_t n = 0; n < max && !p->copy.rests; n++) {
-        p->copy.scan = items_scan(p, p->copy.scan, visit, p);
-        if (p->copy.scan == 0) {
-            return 1;
-        }
-    }
-    return 0;
+    return p->copy.rests ? WALK_REST : WALK_ON;
 }
 
 int partition_copy_step(struct partition *p, uint32_t max)
 {
     p->copy.rests = 0;
-    if (p->copy.state == COPY_RUNS &&
-        (p->conf.index->seek != NULL ? walk_ordered(p, max) : walk_unordered(p, max))) {
+    if (p->copy.state == COPY_RUNS && item_walk_step(p, &p->copy.walk, max, visit, p) == 1) {
         p->copy.state = COPY_NONE;
-        kvs_buf_fini(&p->copy.name);
+        item_walk_reset(&p->copy.walk);
     }
     return p->copy.state != COPY_NONE;
 }
@@ -159,6 +124,6 @@ void partition_copy_release(struct partition *p)
     p->copy.take = NULL;
     if (p->copy.state == COPY_WAITS) {
         p->copy.state = COPY_NONE;
-        kvs_buf_fini(&p->copy.name);
+        item_walk_reset(&p->copy.walk);
     }
 }

@@ -19,10 +19,9 @@ struct step {
     uint32_t count, seen;
 };
 
-static void look_at(void *step, void *entry)
+static enum walk_next look_at(void *step, struct item *it)
 {
     struct step *s = step;
-    struct item *it = entry;
 
     s->seen++;
     if ((it->flags & (ITEM_PACKED | ITEM_TOMBSTONE)) == ITEM_PACKED &&
@@ -32,30 +31,7 @@ static void look_at(void *step, void *entry)
         it->is_spared = 1; /* a scan may visit it twice */
         s->items[s->count++] = it;
     }
-}
-
-/* Returns 0 at the end of the index. */
-static int walk(struct partition *p, struct step *s)
-{
-    const struct kvs_index_ops *index = p->conf.index;
-    struct kvs_buf *name = &p->packing.name;
-    const struct item *last = NULL;
-    struct kvs_index_cursor at;
-
-    if (index->seek == NULL) {
-        p->packing.scan = index->scan(p->index, p->packing.scan, look_at, s);
-        return p->packing.scan != 0;
-    }
-    index->seek(p->index, kvs_buf_slice(name), KVS_INDEX_GT, &at);
-    for (; at.entry != NULL && s->seen < STEP_MAX; index->next(&at)) {
-        last = at.entry;
-        look_at(s, at.entry);
-    }
-    kvs_buf_clear(name);
-    if (at.entry != NULL && last != NULL) {
-        kvs_buf_append(name, item_name(last).ptr, item_name(last).len);
-    }
-    return name->len > 0;
+    return WALK_ON;
 }
 
 static void move(struct partition *p, struct item *it)
@@ -97,7 +73,11 @@ int partition_pack(struct partition *p, uint32_t max)
 
         s.p = p;
         s.count = s.seen = 0;
-        k->is_running = (uint32_t)walk(p, &s);
+        if (item_walk_step(p, &k->walk, p->conf.index->seek != NULL ? STEP_MAX : 1, look_at, &s) !=
+            0) {
+            item_walk_reset(&k->walk);
+            k->is_running = 0;
+        }
         for (uint32_t i = 0; i < s.count; i++) {
             move(p, s.items[i]);
         }

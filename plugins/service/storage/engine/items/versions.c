@@ -3,11 +3,6 @@
  * Makes, counts and frees the versions of items, and finds the one that a reader sees. */
 #include "partition_private.h"
 
-const struct kvs_mem_tag storage_items = {"storage.items"};
-const struct kvs_mem_tag storage_index = {"storage.index"};
-const struct kvs_mem_tag storage_batches = {"storage.batches"};
-const struct kvs_mem_tag storage_other = {"storage.other"};
-
 /* Returns the number of a content type, or -1 if the item has to contain it. */
 static int type_intern(struct partition *p, struct kvs_slice type)
 {

@@ -4,7 +4,7 @@
 #include "item.h"
 
 #include "kvs/hashing.h"
-#include "partition_private.h"
+#include "layout/tags.h"
 
 #define EXTRA_MASK ((1u << EPOCH_NUMBER_BITS) - 1)
 

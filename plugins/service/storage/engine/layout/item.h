@@ -25,6 +25,10 @@
 #include "partition.h"
 #include "slab.h"
 
+#define TYPE_MAX  64u /* maximum number of interned content types */
+#define TYPE_PART 1u  /* the number of KVS_PART_TYPE; 0 is the empty type */
+#define TYPE_NOTE 2u  /* T1 */
+
 #define ITEM_EXPIRES     1u
 #define ITEM_TOMBSTONE   2u
 #define ITEM_INDEXES     4u

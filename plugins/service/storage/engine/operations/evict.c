@@ -67,11 +67,8 @@ struct choice {
     uint32_t parts, lowered;
 };
 
-static void look_at(void *choice, void *entry)
+static void look_at(struct choice *c, struct item *it)
 {
-    struct choice *c = choice;
-    struct item *it = entry;
-
     if (c->count == VICTIMS_MAX) {
         return;
     }
@@ -98,25 +95,10 @@ static int goes_on(const struct choice *c)
     return c->count < c->wanted && c->passed < PASSED_MAX && c->parts < PARTS_MAX;
 }
 
-static void turn_ordered(struct partition *p, struct choice *c)
+static enum walk_next hand_visit(void *choice, struct item *newest)
 {
-    const struct kvs_index_ops *index = p->conf.index;
-    const struct item *last = NULL;
-    struct kvs_index_cursor at;
-
-    index->seek(p->index, kvs_buf_slice(&p->hand.name), KVS_INDEX_GT, &at);
-    while (goes_on(c)) {
-        if (at.entry == NULL) {
-            index->seek(p->index, kvs_slice(NULL, 0), KVS_INDEX_GE, &at);
-        }
-        last = at.entry;
-        look_at(c, at.entry);
-        index->next(&at);
-    }
-    kvs_buf_clear(&p->hand.name);
-    if (last != NULL) {
-        kvs_buf_append(&p->hand.name, item_name(last).ptr, item_name(last).len);
-    }
+    look_at(choice, newest);
+    return goes_on(choice) ? WALK_ON : WALK_REST;
 }
 
 /* Chooses about c->wanted items. One of them may be chosen twice. */
@@ -126,11 +108,12 @@ static void choose(struct partition *p, struct choice *c, uint64_t now_ms)
 
     if (expired != NULL) {
         c->victims[c->count++] = expired;
-    } else if (p->item_count > 0 && p->conf.index->seek != NULL) {
-        turn_ordered(p, c);
-    } else {
-        while (p->item_count > 0 && goes_on(c)) {
-            p->hand.scan = items_scan(p, p->hand.scan, look_at, c);
+        return;
+    }
+    while (p->item_count > 0 && goes_on(c)) {
+        (void)item_walk_step(p, &p->hand.walk, UINT32_MAX, hand_visit, c);
+        if (goes_on(c)) { /* it has reached the end */
+            item_walk_reset(&p->hand.walk);
         }
     }
 }

@@ -18,7 +18,7 @@ enum { PASS_VOTE, PASS_WEIGH, PASS_DONE };
 struct look {
     const struct partition *p;
     struct skew *k;
-    uint32_t count;
+    uint32_t count, max;
 };
 
 static void label_set(char *label, const char *kind, const char *marks, struct kvs_slice name)
@@ -83,17 +83,17 @@ const char *partition_busy_group(const struct partition *p)
     return 2 * p->tally.lead >= p->tally.count ? p->tally.label : "";
 }
 
-static void visit(void *arg, void *entry)
+static enum walk_next visit(void *arg, struct item *newest)
 {
     struct look *l = arg;
     struct skew *k = l->k;
-    uint64_t bytes = item_size(entry);
+    uint64_t bytes = item_size(newest);
     char room[KVS_KEY_SIZE_MAX];
     struct item_view item;
     uint32_t group;
 
     l->count++;
-    item_view_fill(l->p, entry, &item, room);
+    item_view_fill(l->p, newest, &item, room);
     group = group_of(l->p, item.partition_key);
     if (group == k->group) {
         k->group_bytes += bytes;
@@ -107,37 +107,24 @@ static void visit(void *arg, void *entry)
     if (k->pass == PASS_WEIGH && group == k->group) {
         label_from(l->p, k->label, item.partition_key);
     }
+    return l->count < l->max ? WALK_ON : WALK_REST;
 }
 
-/* Returns 1 at the end of the items. */
-static int walk(const struct partition *p, struct skew *k, uint32_t max)
+int partition_skew(struct partition *p, struct skew *k, uint32_t max)
 {
-    const struct kvs_index_ops *index = p->conf.index;
-    struct look l = {p, k, 0};
-    struct kvs_slice last = {"", 0};
-    struct kvs_index_cursor at;
+    struct look l = {p, k, 0, max};
 
-    if (index->seek == NULL) {
-        do {
-            k->scan = items_scan(p, k->scan, visit, &l);
-        } while (k->scan != 0 && l.count < max);
-        return k->scan == 0;
+    if (k->pass == PASS_DONE) {
+        return 1;
     }
-    index->seek(p->index, kvs_slice(k->name, k->name_len), KVS_INDEX_GT, &at);
-    for (; at.entry != NULL && l.count < max; index->next(&at)) {
-        visit(&l, at.entry);
-        last = item_name(at.entry);
+    if (!k->has_begun) {
+        k->has_begun = 1;
+        item_walk_reset(&p->skew_walk);
     }
-    k->name_len = at.entry == NULL ? 0 : last.len;
-    memcpy(k->name, last.ptr, k->name_len);
-    return at.entry == NULL;
-}
-
-int partition_skew(const struct partition *p, struct skew *k, uint32_t max)
-{
-    if (k->pass == PASS_DONE || !walk(p, k, max)) {
-        return k->pass == PASS_DONE;
+    if (item_walk_step(p, &p->skew_walk, UINT32_MAX, visit, &l) != 1) {
+        return 0;
     }
+    item_walk_reset(&p->skew_walk);
     if (++k->pass == PASS_WEIGH) {
         k->group_bytes = 0;
     } else if (k->group_bytes <= k->all_bytes - k->all_bytes / 4) {

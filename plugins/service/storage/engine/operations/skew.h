@@ -10,19 +10,16 @@
 #ifndef STORAGE_SKEW_H
 #define STORAGE_SKEW_H
 
-#include "layout/name.h"
+#include "kvs/support.h"
 
 #define SKEW_LABEL_SIZE 64u
 
 struct partition;
 
-/* Zeroed, it is at the beginning. */
+/* Zeroed, it is at the beginning. The partition keeps the position, so it has one search at a time. */
 struct skew {
-    uint32_t pass, group;
+    uint32_t has_begun, pass, group;
     uint64_t group_bytes, all_bytes;
-    uint64_t scan;
-    size_t name_len;
-    char name[NAME_SIZE_MAX]; /* of the last item */
     /* The result, in ASCII: "the tag {bull}", "the partition key 'ann'", "the slot 7"; or "". */
     char label[SKEW_LABEL_SIZE];
 };
@@ -38,6 +35,6 @@ void tally_add(struct partition *p, struct kvs_slice key, struct kvs_slice parti
 const char *partition_busy_group(const struct partition *p);
 
 /* Looks at about `max` items. Returns 1 when the result is there. */
-int partition_skew(const struct partition *p, struct skew *k, uint32_t max);
+int partition_skew(struct partition *p, struct skew *k, uint32_t max);
 
 #endif

@@ -3,9 +3,8 @@
  * Writes a snapshot while the partition is in use, in slices between requests.
  *
  * The offset of a snapshot is the high watermark at its start: the snapshot has everything below
- * it, and the journal has the rest. An ordered table is read in the order of keys, an unordered one
- * with the scan of its index; each slice continues from a stored position. If two blocks are being
- * written, or one with a large item, reading waits for the disk. */
+ * it, and the journal has the rest. If two blocks are being written, or one with a large
+ * item, reading waits for the disk. */
 #include "features/transactions/times.h"
 #include "partition_private.h"
 #include "replay.h"
@@ -33,8 +32,7 @@ struct snapshot_run {
     struct block blocks[BLOCKS];
     struct block *filling; /* the block being filled, or NULL */
     struct kvs_task next_slice;
-    struct kvs_buf name;         /* position of the walk in an ordered table */
-    uint64_t scan;               /* position of the walk in an unordered table */
+    struct item_walk walk;
     const struct answer *answer; /* the next remembered response to write, after all items */
     uint64_t trace;              /* the place of the next trace, after all responses */
     uint32_t traces_done;
@@ -61,7 +59,7 @@ static void run_end(struct snapshot_run *run)
     for (uint32_t i = 0; i < BLOCKS; i++) {
         kvs_buf_fini(&run->blocks[i].buf);
     }
-    kvs_buf_fini(&run->name);
+    item_walk_reset(&run->walk);
     kvs_free(p->host, &storage_other, run, sizeof *run);
     done(arg, rc);
     close_check(p);
@@ -170,30 +168,6 @@ static void put_item(const struct partition *p, struct kvs_buf *b, const struct 
 
 /* ---- walking --------------------------------------------------------------------------------- */
 
-static void walk_ordered(struct snapshot_run *run, struct kvs_buf *b)
-{
-    struct partition *p = run->p;
-    struct kvs_index_cursor c;
-    struct kvs_slice last = {NULL, 0};
-
-    p->conf.index->seek(p->index, kvs_buf_slice(&run->name), KVS_INDEX_GT, &c);
-    for (uint32_t n = 0; n < run->slice_items && c.entry != NULL && b->len < BLOCK_SIZE; n++) {
-        const struct item *it = version_stored(p, c.entry);
-
-        if (it != NULL) {
-            put_item(p, b, it);
-        }
-        last = item_name(c.entry);
-        p->conf.index->next(&c);
-    }
-    if (c.entry == NULL) {
-        run->items_done = 1;
-    } else if (last.len > 0) {
-        kvs_buf_clear(&run->name);
-        kvs_buf_append(&run->name, last.ptr, last.len);
-    }
-}
-
 struct visit {
     struct partition *p;
     struct kvs_buf *b;
@@ -209,24 +183,21 @@ static void visit_item(void *arg, void *entry)
     }
 }
 
-static void walk_unordered(struct snapshot_run *run, struct kvs_buf *b)
+static enum walk_next block_fill(void *visit, struct item *newest)
 {
-    struct visit v = {run->p, b};
-    uint32_t n = 0;
+    const struct visit *v = visit;
 
-    do {
-        run->scan = items_scan(run->p, run->scan, visit_item, &v);
-    } while (run->scan != 0 && ++n < run->slice_items && b->len < BLOCK_SIZE);
-    run->items_done = run->scan == 0;
+    visit_item(visit, newest);
+    return v->b->len < BLOCK_SIZE ? WALK_ON : WALK_REST;
 }
 
 static void walk_items(struct snapshot_run *run, struct kvs_buf *b)
 {
-    if (run->p->conf.index->seek != NULL) {
-        walk_ordered(run, b);
-    } else {
-        walk_unordered(run, b);
-    }
+    struct visit v = {run->p, b};
+    int rc = item_walk_step(run->p, &run->walk, run->slice_items, block_fill, &v);
+
+    run->rc = rc < 0 ? rc : 0;
+    run->items_done = rc == 1;
     run->answer = run->items_done ? run->p->answer_oldest : NULL;
 }
 
@@ -413,7 +384,7 @@ static void slice(struct snapshot_run *run)
     } else {
         walk_items(run, &b->buf);
     }
-    if (b->buf.failed || run->name.failed) {
+    if (b->buf.failed || run->rc != 0) {
         run->rc = KVS_ENOMEM;
     } else if (b->buf.len >= BLOCK_SIZE || (run->finished && b->buf.len > 0)) {
         run->filling = NULL;
@@ -449,7 +420,7 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
     run->slice_items = slice_items;
     run->done = done;
     run->arg = arg;
-    kvs_buf_init(&run->name, p->host, &storage_other);
+    item_walk_init(&run->walk, p->host);
     for (uint32_t i = 0; i < BLOCKS; i++) {
         run->blocks[i].run = run;
         kvs_buf_init(&run->blocks[i].buf, p->host, &storage_batches);
