@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "engine/partition_private.h"
+#include "engine/state.h"
 #include "replica/wire.h"
 #include "replica_world.h"
 
@@ -608,7 +608,7 @@ static void test_replication__recent_batches__give_way_once_committed(void **sta
         replica_settle(&w);
     }
     w.node[2].stuck = w.fenced = 0;
-    assert_true(p->cache_memory == 0 && replica_heal(&w)); /* from the journal */
+    assert_true(p->log.cache_memory == 0 && replica_heal(&w)); /* from the journal */
 }
 
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -2,65 +2,83 @@
  *
  * Who reacts to each change of the items and of the log; see events.h. A new feature adds its reactions
  * here. Most of these functions run for every write, so each first tests whether a feature is in use. */
-#include "partition_private.h"
+#include "recovery/recovery.h"
 
-int event_version_adding(struct partition *p, const struct item *fresh)
+int event_version_adding(struct items *items, const struct item *fresh)
 {
+    struct partition *p = KVS_CONTAINER_OF(items, struct partition, items);
+
     if (KVS_LIKELY(p->holds == NULL && fresh->type != TYPE_NOTE)) {
         return 0;
     }
     return holds_meet(p, fresh);
 }
 
-void event_delete_added(struct partition *p, const struct item *tombstone)
+void event_delete_added(struct items *items, const struct item *tombstone)
 {
-    if (KVS_UNLIKELY(p->deletes != NULL)) {
-        deletes_note(p->deletes, item_name(tombstone));
+    struct partition *p = KVS_CONTAINER_OF(items, struct partition, items);
+
+    if (KVS_UNLIKELY(p->procedures.deletes != NULL)) {
+        deletes_note(p->procedures.deletes, item_name(tombstone));
     }
     if (KVS_UNLIKELY(p->delete_ends != NULL)) {
         delete_ends_note(p, tombstone);
     }
 }
 
-void event_note_counted(struct partition *p, const struct item *note, int sign)
+void event_note_counted(struct items *items, const struct item *note, int sign)
 {
+    struct partition *p = KVS_CONTAINER_OF(items, struct partition, items);
+
     note_count(p, note, sign);
 }
 
-void event_note_freeing(struct partition *p, const struct item *note)
+void event_note_freeing(struct items *items, const struct item *note)
 {
+    struct partition *p = KVS_CONTAINER_OF(items, struct partition, items);
+
     note_end(p, note);
 }
 
-void event_undoing(struct partition *p, uint64_t offset)
+void event_undoing(struct log *log, uint64_t offset)
 {
-    if (offset < p->announced) {
-        p->announced = offset;
+    struct partition *p = KVS_CONTAINER_OF(log, struct partition, log);
+
+    if (offset < p->procedures.announced) {
+        p->procedures.announced = offset;
         procedures_tell_change(p, KVS_CAUSE_UNDONE, NULL, NULL);
     }
 }
 
-void event_answer_undone(struct partition *p, struct answer *a)
+void event_answer_undone(struct log *log, struct answer *a)
 {
+    struct partition *p = KVS_CONTAINER_OF(log, struct partition, log);
+
     answer_remove(p, a);
 }
 
-void event_append_failed(struct partition *p)
+void event_append_failed(struct log *log)
 {
+    struct partition *p = KVS_CONTAINER_OF(log, struct partition, log);
+
     long_call_stop(p, KVS_EUNREACHABLE);
 }
 
-void event_committing(struct partition *p, uint64_t hw)
+void event_committing(struct log *log, uint64_t hw)
 {
+    struct partition *p = KVS_CONTAINER_OF(log, struct partition, log);
+
     if (KVS_UNLIKELY(p->copy.state == COPY_WAITS) && p->copy.offset <= hw) {
         /* The copy has to contain the items as of exactly this offset. */
-        offsets_commit(p, p->copy.offset);
+        offsets_commit(&p->items, p->copy.offset);
         copy_look(p);
     }
 }
 
-void event_purging(struct partition *p, const struct pending *record)
+void event_purging(struct log *log, const struct pending *record)
 {
+    struct partition *p = KVS_CONTAINER_OF(log, struct partition, log);
+
     if (record->answer != NULL) {
         answer_committed(p, record->answer);
     }
@@ -74,7 +92,7 @@ void event_purging(struct partition *p, const struct pending *record)
 
 void event_write_kept(struct partition *p, uint64_t from)
 {
-    if (p->procedures != NULL) {
+    if (p->procedures.states != NULL) {
         procedures_tell_writes(p, from);
         procedures_rely(p, from);
     }
@@ -87,10 +105,10 @@ void event_evicting(struct partition *p)
 
 void event_item_removed(struct partition *p, const struct item *it)
 {
-    if (p->procedures != NULL) {
+    if (p->procedures.states != NULL) {
         procedures_tell_removed(p, it);
         procedures_tell_change(p, KVS_CAUSE_REMOVED, it, NULL);
-        procedures_rely(p, p->leo - 1);
+        procedures_rely(p, p->items.leo - 1);
     }
 }
 

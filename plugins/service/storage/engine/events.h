@@ -9,32 +9,34 @@
 
 struct answer;
 struct item;
+struct items;
+struct log;
 struct partition;
 struct pending;
 
 /* ---- from items/ ----------------------------------------------------------------------------- */
 
 /* A version is about to become the newest one. After KVS_ENOMEM, it does not. */
-int event_version_adding(struct partition *p, const struct item *fresh);
+int event_version_adding(struct items *items, const struct item *fresh);
 /* A tombstone has become the newest version, and is about to get the offset leo. */
-void event_delete_added(struct partition *p, const struct item *tombstone);
+void event_delete_added(struct items *items, const struct item *tombstone);
 /* A note has become the newest version (sign is 1), or no longer is (-1). */
-void event_note_counted(struct partition *p, const struct item *note, int sign);
-void event_note_freeing(struct partition *p, const struct item *note);
+void event_note_counted(struct items *items, const struct item *note, int sign);
+void event_note_freeing(struct items *items, const struct item *note);
 
 /* ---- from log/ ------------------------------------------------------------------------------- */
 
 /* The records from this offset on are about to be undone. */
-void event_undoing(struct partition *p, uint64_t offset);
+void event_undoing(struct log *log, uint64_t offset);
 /* The record that has remembered this response was undone. */
-void event_answer_undone(struct partition *p, struct answer *a);
+void event_answer_undone(struct log *log, struct answer *a);
 /* The journal has refused a batch, whose records are still in the log. */
-void event_append_failed(struct partition *p);
+void event_append_failed(struct log *log);
 /* The high watermark is about to move to `hw`. A reaction may move it a part of the way. */
-void event_committing(struct partition *p, uint64_t hw);
+void event_committing(struct log *log, uint64_t hw);
 /* A committed record leaves the ring. The version that it has superseded is freed afterwards. Each
  * record gets here once, in the order of the log. */
-void event_purging(struct partition *p, const struct pending *record);
+void event_purging(struct log *log, const struct pending *record);
 
 /* ---- from operations/ and features/ ---------------------------------------------------------- */
 

@@ -45,6 +45,7 @@
 #include "table_renewals.h"
 #include "json/forms.h"
 
+struct log;
 struct partition;
 
 /* The version of an item. Its text "<epoch>-<offset>" is the ETag. */
@@ -105,7 +106,7 @@ struct purger {
     uint32_t work_max;
     uint32_t armed;
     struct kvs_task task;
-    struct partition *first; /* the first partition with something to remove */
+    struct log *first; /* the first log with something to remove */
     struct waker waker;
 };
 

@@ -13,7 +13,7 @@
  * name one of them. Those values may also belong to items that have expired or been replaced. */
 #include <stdio.h>
 
-#include "partition_private.h"
+#include "features/features.h"
 
 #define KEY_SHOWN_MAX 100u /* bytes */
 
@@ -44,7 +44,7 @@ static void search(struct partition *p, struct secondary *s, const struct item *
     if (it == NULL || s->is_searched || item_expired(it, kvs_now_ms(p->host))) {
         return;
     }
-    cause = secondary_misfit(p, s, it);
+    cause = secondary_misfit(&p->items, s, it);
     if (cause != MISFIT_NONE) {
         key_show(name_key(item_name(it), item_partition_key_len(it), room), key);
         (void)snprintf(s->unfit_reason, sizeof s->unfit_reason,
@@ -57,20 +57,20 @@ static void search(struct partition *p, struct secondary *s, const struct item *
 static enum walk_next visit(void *arg, struct item *newest)
 {
     struct partition *p = arg;
-    struct build *b = &p->build;
+    struct build *b = &p->items.build;
 
     if (b->searching) {
-        search(p, b->index, version_visible(p, newest, READ_COMMITTED));
-        search(p, b->index, version_visible(p, newest, READ_UNCOMMITTED));
+        search(p, b->index, version_visible(&p->items, newest, READ_COMMITTED));
+        search(p, b->index, version_visible(&p->items, newest, READ_UNCOMMITTED));
         return WALK_ON;
     }
     b->done += !b->evening;
-    for (struct item *v = newest; v != NULL && b->rc == 0; v = version_older(p, v)) {
-        if (!is_marked(p, v) && !b->evening) {
-            b->rc = secondary_add(p, b->index, v);
+    for (struct item *v = newest; v != NULL && b->rc == 0; v = version_older(&p->items, v)) {
+        if (!is_marked(&p->items, v) && !b->evening) {
+            b->rc = secondary_add(&p->items, b->index, v);
         }
         if (b->rc == 0) {
-            v->flags = (uint8_t)((v->flags & ~ITEM_MARK) | p->mark);
+            v->flags = (uint8_t)((v->flags & ~ITEM_MARK) | p->items.mark);
         }
     }
     return b->rc == 0 ? WALK_ON : WALK_RETRY;
@@ -78,37 +78,59 @@ static enum walk_next visit(void *arg, struct item *newest)
 
 static void search_begin(struct partition *p, struct secondary *s)
 {
-    p->build.index = s;
-    p->build.searching = 1;
-    item_walk_reset(&p->build.walk);
+    p->items.build.index = s;
+    p->items.build.searching = 1;
+    item_walk_reset(&p->items.build.walk);
 }
 
 static void begin(struct partition *p, struct secondary *s)
 {
-    p->build.index = s;
-    p->build.searching = 0;
-    p->build.evening = p->build.uneven;
-    p->build.uneven = 0;
-    p->build.done = 0;
-    item_walk_reset(&p->build.walk);
-    if (!p->build.evening) {
-        p->mark ^= ITEM_MARK;
+    p->items.build.index = s;
+    p->items.build.searching = 0;
+    p->items.build.evening = p->items.build.uneven;
+    p->items.build.uneven = 0;
+    p->items.build.done = 0;
+    item_walk_reset(&p->items.build.walk);
+    if (!p->items.build.evening) {
+        p->items.mark ^= ITEM_MARK;
         s->state = BUILD_RUNNING;
     }
 }
 
 static void end(struct partition *p)
 {
-    struct secondary *s = p->build.index;
+    struct secondary *s = p->items.build.index;
 
-    s->is_searched |= p->build.searching;
-    if (p->build.evening && !p->build.searching) {
+    s->is_searched |= p->items.build.searching;
+    if (p->items.build.evening && !p->items.build.searching) {
         begin(p, s); /* all marks are equal, so the build itself can begin */
         return;
     }
     s->state = BUILD_READY;
-    p->build.index = NULL;
-    item_walk_reset(&p->build.walk);
+    p->items.build.index = NULL;
+    item_walk_reset(&p->items.build.walk);
+}
+
+int partition_secondaries_set(struct partition *p, const struct secondary_def *defs, uint32_t count,
+                              struct kvs_error *err)
+{
+    return secondaries_set(&p->items, defs, count, err);
+}
+
+uint64_t partition_left_out(const struct partition *p, uint32_t secondary_id)
+{
+    const struct secondary *s = secondary_find(&p->items, secondary_id);
+
+    return s == NULL ? 0 : s->left_out;
+}
+
+uint32_t partition_secondary_state(struct partition *p, uint32_t secondary_id)
+{
+    const struct secondary *s = secondary_find(&p->items, secondary_id);
+
+    return s == NULL                                          ? BUILD_NONE
+           : s->state == BUILD_READY && !build_is_in_doubt(s) ? BUILD_READY
+                                                              : BUILD_RUNNING;
 }
 
 struct index_findings partition_index_findings(const struct partition *p)
@@ -116,8 +138,8 @@ struct index_findings partition_index_findings(const struct partition *p)
     struct index_findings f = {0};
     uint32_t first_open = UINT32_MAX;
 
-    for (uint32_t i = 0; i < p->secondary_count && p->role == PARTITION_LEADER; i++) {
-        const struct secondary *s = p->secondaries[i];
+    for (uint32_t i = 0; i < p->items.secondary_count && p->log.role == PARTITION_LEADER; i++) {
+        const struct secondary *s = p->items.secondaries[i];
 
         f.passed = s->def.id > f.passed ? s->def.id : f.passed;
         if (s->def.is_unchecked && (s->state != BUILD_READY || build_is_in_doubt(s))) {
@@ -128,21 +150,21 @@ struct index_findings partition_index_findings(const struct partition *p)
             f.reason = s->unfit_reason;
         }
     }
-    f.passed = !partition_readable(p) ? 0 : first_open <= f.passed ? first_open - 1 : f.passed;
+    f.passed = !log_is_readable(&p->log) ? 0 : first_open <= f.passed ? first_open - 1 : f.passed;
     return f;
 }
 
 const char *partition_building(const struct partition *p, uint32_t i, uint64_t *ret_done)
 {
-    for (uint32_t k = 0; k < p->secondary_count; k++) {
-        const struct secondary *s = p->secondaries[k];
+    for (uint32_t k = 0; k < p->items.secondary_count; k++) {
+        const struct secondary *s = p->items.secondaries[k];
 
         if (s->state == BUILD_READY || i-- > 0) {
             continue;
         }
-        *ret_done = s->state != BUILD_RUNNING       ? 0
-                    : p->build.done < p->item_count ? p->build.done
-                                                    : p->item_count;
+        *ret_done = s->state != BUILD_RUNNING                   ? 0
+                    : p->items.build.done < p->items.item_count ? p->items.build.done
+                                                                : p->items.item_count;
         return s->def.name;
     }
     return NULL;
@@ -150,9 +172,9 @@ const char *partition_building(const struct partition *p, uint32_t i, uint64_t *
 
 void partition_secondary_defer(struct partition *p, uint32_t secondary_id)
 {
-    struct secondary *s = secondary_find(p, secondary_id);
+    struct secondary *s = secondary_find(&p->items, secondary_id);
 
-    KVS_ASSERT(p->host, p->item_count == 0);
+    KVS_ASSERT(p->host, p->items.item_count == 0);
     if (s != NULL) {
         s->state = BUILD_WAITS;
     }
@@ -160,48 +182,48 @@ void partition_secondary_defer(struct partition *p, uint32_t secondary_id)
 
 void partition_defer_like(struct partition *p, const struct partition *former)
 {
-    for (uint32_t i = 0; i < former->secondary_count; i++) {
-        if (former->secondaries[i]->state != BUILD_READY) {
-            partition_secondary_defer(p, former->secondaries[i]->def.id);
+    for (uint32_t i = 0; i < former->items.secondary_count; i++) {
+        if (former->items.secondaries[i]->state != BUILD_READY) {
+            partition_secondary_defer(p, former->items.secondaries[i]->def.id);
         }
     }
 }
 
 int partition_is_shedding(const struct partition *p)
 {
-    return p->dropped != NULL;
+    return p->items.dropped != NULL;
 }
 
 static int build_step(struct partition *p, uint32_t max)
 {
     int is_done;
 
-    if (secondaries_shed(p, max)) {
+    if (secondaries_shed(&p->items, max)) {
         return 1;
     }
-    if (!partition_readable(p)) {
+    if (!log_is_readable(&p->log)) {
         /* Wait until the log has reached the newest version in the snapshot. Until then, replayed
          * records replace items, which would have to be indexed again. */
         return 0;
     }
-    for (uint32_t i = 0; p->build.index == NULL && i < p->secondary_count; i++) {
-        if (p->secondaries[i]->state == BUILD_WAITS) {
-            begin(p, p->secondaries[i]);
+    for (uint32_t i = 0; p->items.build.index == NULL && i < p->items.secondary_count; i++) {
+        if (p->items.secondaries[i]->state == BUILD_WAITS) {
+            begin(p, p->items.secondaries[i]);
         }
     }
-    for (uint32_t i = 0; p->build.index == NULL && i < p->secondary_count; i++) {
-        struct secondary *s = p->secondaries[i];
+    for (uint32_t i = 0; p->items.build.index == NULL && i < p->items.secondary_count; i++) {
+        struct secondary *s = p->items.secondaries[i];
 
-        if (p->role == PARTITION_LEADER && !s->is_searched && build_is_in_doubt(s)) {
+        if (p->log.role == PARTITION_LEADER && !s->is_searched && build_is_in_doubt(s)) {
             search_begin(p, s);
         }
     }
-    if (p->build.index == NULL) {
+    if (p->items.build.index == NULL) {
         return 0;
     }
-    p->build.rc = 0;
-    is_done = item_walk_step(p, &p->build.walk, max, visit, p) == 1;
-    if (is_done || (p->build.searching && p->build.index->is_searched)) {
+    p->items.build.rc = 0;
+    is_done = item_walk_step(&p->items, &p->items.build.walk, max, visit, p) == 1;
+    if (is_done || (p->items.build.searching && p->items.build.index->is_searched)) {
         end(p);
     }
     return 1;
@@ -212,7 +234,7 @@ int partition_build_step(struct partition *p, uint32_t max)
     int has_worked = build_step(p, max);
 
     if (has_worked) {
-        partition_post(p);
+        items_post(&p->items);
     }
     return has_worked;
 }

@@ -10,9 +10,9 @@
  * log and the items: it first returns the changes of items that were already copied. When there are
  * none left, it returns the next items. So the client misses no deletes, and never sees an older
  * version after a newer one. */
+#include "features/features.h"
 #include "features/saved_traces.h"
 #include "following.h"
-#include "partition_private.h"
 
 /* How long recent batches are kept after a client has read them: a minute, in calls of
  * partition_slim. */
@@ -23,12 +23,12 @@
 
 struct version partition_now(const struct partition *p)
 {
-    return log_position(p, p->hw);
+    return log_position(&p->log, p->items.hw);
 }
 
 struct version partition_passed(const struct partition *p)
 {
-    return log_position(p, p->purged);
+    return log_position(&p->log, p->items.purged);
 }
 
 int partition_follows(const struct partition *p, struct version at)
@@ -39,12 +39,12 @@ int partition_follows(const struct partition *p, struct version at)
     if (at.offset == 0) {
         return 0;
     }
-    partition_epoch_end(p, at.epoch, &epoch, &end);
+    log_epoch_end(&p->log, at.epoch, &epoch, &end);
     if (epoch == at.epoch && end >= at.offset) {
-        return at.offset <= p->hw ? 0 : KVS_ESTATE;
+        return at.offset <= p->items.hw ? 0 : KVS_ESTATE;
     }
     /* Nothing is committed that a leader with a lease lacks (R14). */
-    return partition_now(p).epoch > at.epoch || partition_may_read(p, READ_COMMITTED)
+    return partition_now(p).epoch > at.epoch || log_may_read(&p->log, READ_COMMITTED)
                ? KVS_ECONFLICT
                : KVS_ESTATE;
 }
@@ -119,7 +119,7 @@ static int take_batch(struct partition *p, const struct kvs_batch_header *h,
                       struct kvs_slice payload, struct change_reader *r)
 {
     char *owned;
-    int rc = batch_unpack(p, h, &payload, &owned, NULL);
+    int rc = batch_unpack(&p->log, h, &payload, &owned, NULL);
 
     KVS_DASSERT(p->host, "C8", h->base_offset <= r->at.offset);
     if (rc == 0) {
@@ -161,13 +161,13 @@ int partition_changes_of(struct partition *p, struct kvs_slice *batches, uint64_
 
 int partition_changes(struct partition *p, struct change_reader *r)
 {
-    const struct batch *b = cache_find(p, r->at.offset);
+    const struct batch *b = cache_find(&p->log, r->at.offset);
 
-    p->followed = FOLLOWED_LOOKS;
-    while (r->at.offset < p->hw && r->room > 0) {
+    p->log.followed = FOLLOWED_LOOKS;
+    while (r->at.offset < p->items.hw && r->room > 0) {
         struct kvs_slice batch = b == NULL ? kvs_slice(NULL, 0) : kvs_buf_slice(&b->buf);
         uint64_t before = r->at.offset;
-        int rc = b == NULL ? KVS_ENOTFOUND : partition_changes_of(p, &batch, p->hw, r);
+        int rc = b == NULL ? KVS_ENOTFOUND : partition_changes_of(p, &batch, p->items.hw, r);
 
         if (rc != 0) {
             return rc;
@@ -175,7 +175,7 @@ int partition_changes(struct partition *p, struct change_reader *r)
         if (r->at.offset == before) {
             return b->append.base_offset + b->append.count > before ? 0 : KVS_ENOTFOUND;
         }
-        p->cache_read = b;
+        p->log.cache_read = b;
         b = b->newer;
     }
     return 0;
@@ -187,9 +187,9 @@ static void take_item(const struct partition *p, uint32_t kind, const struct ite
                       struct change_reader *r)
 {
     char room[KVS_KEY_SIZE_MAX];
-    struct record one = version_record(p, it, room);
+    struct record one = version_record(&p->items, it, room);
 
-    take_record(r, kind, &one, item_version(p, it), 0);
+    take_record(r, kind, &one, item_version(&p->items, it), 0);
     r->room -= (int64_t)one.value.len;
 }
 
@@ -207,7 +207,7 @@ int partition_copy_on(struct partition *p, struct cursor_range range, uint64_t n
 {
     struct partition_cursor all, namesake, *at;
 
-    KVS_DASSERT(p->host, "C5", r->at.offset == p->hw);
+    KVS_DASSERT(p->host, "C5", r->at.offset == p->items.hw);
     if (c->len > 0 && kvs_slice_cmp(kvs_slice(c->name, c->len), range.low) >= 0) {
         range.after = kvs_slice(c->name, c->len);
     }
@@ -234,8 +234,8 @@ int partition_copy_on(struct partition *p, struct cursor_range range, uint64_t n
 void partition_take_touched(struct partition *p, const struct log_change *c,
                             struct change_reader *r)
 {
-    const struct item *it =
-        version_visible(p, newest_version(p, c->key, c->partition_key), READ_COMMITTED);
+    const struct item *it = version_visible(
+        &p->items, newest_version(&p->items, c->key, c->partition_key), READ_COMMITTED);
 
     if (it != NULL && item_offset(it) == c->version.offset) {
         take_item(p, CHANGE_PUT, it, r);
@@ -270,14 +270,15 @@ void partition_change_positions(struct partition *p, const struct log_change *c,
                                 void (*fn)(void *arg, struct kvs_slice position), void *arg)
 {
     char room[NAME_SIZE_MAX];
-    struct positions_visit v = {secondary_find(p, secondary_id),
+    struct positions_visit v = {secondary_find(&p->items, secondary_id),
                                 name_make(c->key, c->partition_key, room), fn, arg};
 
     if (secondary_id == 0) {
         fn(arg, v.name);
     } else {
-        (void)secondary_keys_of(c->key, c->indexes, c->value,
-                                &(struct key_visit){p, position_visit, &v, .only = v.index});
+        (void)secondary_keys_of(
+            c->key, c->indexes, c->value,
+            &(struct key_visit){&p->items, position_visit, &v, .only = v.index});
     }
 }
 
@@ -305,7 +306,7 @@ const struct item_index *partition_change_keys(struct partition *p, const struct
     struct keys_visit v = {arena, &first};
 
     (void)secondary_keys_of(c->key, c->indexes, c->value,
-                            &(struct key_visit){p, key_keep, &v, .skips_compound = 1});
+                            &(struct key_visit){&p->items, key_keep, &v, .skips_compound = 1});
     return first;
 }
 
@@ -316,7 +317,7 @@ void partition_change_indexes(struct partition *p, const struct log_change *c,
     uint32_t id;
 
     while (keys.len > 0 && index_key_take(&keys, &id, &encoded) == 0) {
-        const struct secondary *s = secondary_find(p, id);
+        const struct secondary *s = secondary_find(&p->items, id);
 
         if (s != NULL) {
             fn(arg, &(struct item_index){NULL, s->def.name, s->def.type, encoded});

@@ -4,7 +4,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "partition_private.h"
+#include "features/features.h"
 
 #define DIGEST_BYTES (1u << 20) /* maximum bytes read in one step */
 
@@ -30,10 +30,10 @@ struct digest {
 static int digest_visit(void *arg, void *entry)
 {
     struct digest *d = arg;
-    const struct item *it = version_visible(d->p, entry, READ_COMMITTED);
+    const struct item *it = version_visible(&d->p->items, entry, READ_COMMITTED);
 
     if (it != NULL) {
-        d->sum += digest_of(it, item_stored_version(d->p, it).epoch);
+        d->sum += digest_of(it, item_stored_version(&d->p->items, it).epoch);
         d->bytes += item_size(it);
     }
     return 0;
@@ -43,7 +43,7 @@ uint64_t partition_digest(struct partition *p)
 {
     struct digest d = {.p = p};
 
-    (void)p->conf.index->each(p->index, digest_visit, &d);
+    (void)p->conf.index->each(p->items.index, digest_visit, &d);
     return d.sum;
 }
 
@@ -62,23 +62,23 @@ int partition_digest_step(struct partition *p, struct digest_walk *walk, uint32_
 
     if (!walk->begun) {
         walk->begun = 1;
-        walk->hw = p->hw;
+        walk->hw = p->items.hw;
     }
-    if (walk->hw != p->hw) {
+    if (walk->hw != p->items.hw) {
         return KVS_ECONFLICT;
     }
     if (p->conf.index->seek == NULL) { /* a scan could count an item twice */
         walk->sum = partition_digest(p);
         return 0;
     }
-    rc = item_walk_step(p, &walk->items, max, digest_some, &d);
+    rc = item_walk_step(&p->items, &walk->items, max, digest_some, &d);
     walk->sum += d.sum;
     return rc < 0 ? rc : rc == 0;
 }
 
 uint64_t partition_item_digest(const struct partition *p, const struct item_view *item)
 {
-    return digest_of(item->item, item_stored_version(p, item->item).epoch);
+    return digest_of(item->item, item_stored_version(&p->items, item->item).epoch);
 }
 
 /* ---- indexes --------------------------------------------------------------------------------- */
@@ -102,8 +102,8 @@ static int verify_item(void *arg, void *entry)
 {
     struct verify *v = arg;
 
-    for (struct item *it = entry; it != NULL; it = version_older(v->p, it)) {
-        (void)secondaries_each(v->p, it, verify_key, v);
+    for (struct item *it = entry; it != NULL; it = version_older(&v->p->items, it)) {
+        (void)secondaries_each(&v->p->items, it, verify_key, v);
     }
     return 0;
 }
@@ -117,9 +117,9 @@ static int verify_entry(void *arg, void *entry)
     int has = 0, is_pointed_to = e->item == NULL;
 
     v->found += e->refs;
-    for (struct item *it = v->p->conf.index->get(v->p->index, key); it != NULL;
-         it = version_older(v->p, it)) {
-        has |= secondary_has(v->p, it, v->s, entry_value(e));
+    for (struct item *it = v->p->conf.index->get(v->p->items.index, key); it != NULL;
+         it = version_older(&v->p->items, it)) {
+        has |= secondary_has(&v->p->items, it, v->s, entry_value(e));
         is_pointed_to |= e->item == it;
     }
     v->unbacked += !has || !is_pointed_to;
@@ -130,13 +130,13 @@ uint64_t partition_verify(struct partition *p)
 {
     uint64_t wrong = 0;
 
-    for (uint32_t i = 0; i < p->secondary_count; i++) {
-        struct verify v = {.p = p, .s = p->secondaries[i]};
+    for (uint32_t i = 0; i < p->items.secondary_count; i++) {
+        struct verify v = {.p = p, .s = p->items.secondaries[i]};
 
         if (v.s->state != BUILD_READY) {
             continue;
         }
-        (void)p->conf.index->each(p->index, verify_item, &v);
+        (void)p->conf.index->each(p->items.index, verify_item, &v);
         (void)p->conf.ordered->each(v.s->map, verify_entry, &v);
         wrong += v.unbacked + (v.found > v.expected ? v.found - v.expected : v.expected - v.found);
     }
@@ -155,7 +155,8 @@ static int look_up(void *arg, struct secondary *s, struct kvs_slice encoded)
 {
     struct missing *m = arg;
 
-    m->count += build_has(m->p, s, m->it) && !secondary_finds(m->p, s, m->it, encoded);
+    m->count +=
+        build_has(&m->p->items, s, m->it) && !secondary_finds(&m->p->items, s, m->it, encoded);
     return 0;
 }
 
@@ -163,7 +164,7 @@ uint64_t partition_item_unindexed(struct partition *p, const struct item_view *i
 {
     struct missing m = {.p = p, .it = item->item};
 
-    (void)secondaries_each(p, item->item, look_up, &m);
+    (void)secondaries_each(&p->items, item->item, look_up, &m);
     return m.count;
 }
 
@@ -174,10 +175,10 @@ int partition_index_step(struct partition *p, struct index_walk *walk, uint32_t 
     struct kvs_index_cursor c;
     const struct entry *last = NULL;
 
-    if (walk->index >= p->secondary_count) {
+    if (walk->index >= p->items.secondary_count) {
         return 0;
     }
-    v.s = p->secondaries[walk->index];
+    v.s = p->items.secondaries[walk->index];
     ops->seek(v.s->map, kvs_buf_slice(&walk->after), KVS_INDEX_GT, &c);
     for (uint32_t n = 0; n < max && c.entry != NULL; n++) {
         last = c.entry;
@@ -191,5 +192,5 @@ int partition_index_step(struct partition *p, struct index_walk *walk, uint32_t 
     } else {
         walk->index++;
     }
-    return walk->after.failed ? KVS_ENOMEM : walk->index < p->secondary_count;
+    return walk->after.failed ? KVS_ENOMEM : walk->index < p->items.secondary_count;
 }

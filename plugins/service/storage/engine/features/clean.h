@@ -17,7 +17,6 @@ struct cleaning {
     uint64_t leo;         /* the end of the log after the last slice, if that has left work; or 0 */
     uint64_t until_ns;    /* requests wait for it until then; or 0 */
     uint64_t removed_end; /* the end of the log after its last removal */
-    uint64_t expired_bytes; /* see struct holding */
 };
 
 /* Does the share of this round, and returns how soon it should be called again. */

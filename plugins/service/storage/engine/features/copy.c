@@ -11,7 +11,7 @@
  * partition's flag, too. The next copy starts by inverting the partition's flag. That works only if
  * all versions have the same flag, so a copy must always be completed, even if it is no longer
  * needed. */
-#include "partition_private.h"
+#include "features/features.h"
 
 static void give(struct partition *p, struct item *it)
 {
@@ -19,12 +19,12 @@ static void give(struct partition *p, struct item *it)
     struct item_view view;
     char room[KVS_KEY_SIZE_MAX];
 
-    if ((it->flags & ITEM_COPIED) == p->copied) {
+    if ((it->flags & ITEM_COPIED) == p->items.copied) {
         return;
     }
     it->flags ^= ITEM_COPIED;
     if (c->take != NULL && (it->flags & ITEM_TOMBSTONE) == 0 && it->type != TYPE_NOTE) {
-        item_view_fill(p, it, &view, room);
+        item_view_fill(&p->items, it, &view, room);
         c->take(c->arg, &view);
     }
 }
@@ -38,17 +38,17 @@ void copy_rescue(struct partition *p, struct item *superseded)
 
 void copy_look(struct partition *p)
 {
-    if (p->copy.state != COPY_WAITS || p->hw != p->copy.offset) {
+    if (p->copy.state != COPY_WAITS || p->items.hw != p->copy.offset) {
         return;
     }
     p->copy.state = COPY_RUNS;
     p->copy.begun_ns = kvs_mono_ns(p->host);
-    p->copied ^= ITEM_COPIED;
+    p->items.copied ^= ITEM_COPIED;
     /* Exclude versions that do not belong to the copy: those that have been superseded, and those
      * that are not committed yet. */
-    for (uint64_t o = p->purged; o < p->leo; o++) {
-        const struct pending *e = pending_at(p, o);
-        struct item *it = o < p->hw ? e->previous : e->item;
+    for (uint64_t o = p->items.purged; o < p->items.leo; o++) {
+        const struct pending *e = pending_at(&p->items, o);
+        struct item *it = o < p->items.hw ? e->previous : e->item;
 
         if (it != NULL) {
             it->flags ^= ITEM_COPIED;
@@ -61,10 +61,10 @@ int partition_copy_begin(struct partition *p, uint64_t offset,
 {
     struct copy *c = &p->copy;
 
-    if (c->state != COPY_NONE || p->closing || !partition_readable(p)) {
+    if (c->state != COPY_NONE || p->log.closing || !log_is_readable(&p->log)) {
         return KVS_EBUSY;
     }
-    if (offset < p->hw) {
+    if (offset < p->items.hw) {
         return KVS_ESTATE;
     }
     if (item_walk_reserve(&c->walk) != 0) {
@@ -82,9 +82,9 @@ int partition_copy_reach(struct partition *p)
 {
     int rc = 0;
 
-    while (rc == 0 && p->role == PARTITION_LEADER && p->copy.state == COPY_WAITS &&
-           p->long_call == NULL && p->leo < p->copy.offset) {
-        rc = p->failed != 0 ? p->failed : append_noop(p);
+    while (rc == 0 && p->log.role == PARTITION_LEADER && p->copy.state == COPY_WAITS &&
+           p->procedures.long_call == NULL && p->items.leo < p->copy.offset) {
+        rc = p->log.failed != 0 ? p->log.failed : append_noop(&p->log);
     }
     return rc;
 }
@@ -93,7 +93,7 @@ static enum walk_next visit(void *arg, struct item *newest)
 {
     struct partition *p = arg;
 
-    for (struct item *it = newest; it != NULL; it = version_older(p, it)) {
+    for (struct item *it = newest; it != NULL; it = version_older(&p->items, it)) {
         give(p, it);
     }
     return p->copy.rests ? WALK_REST : WALK_ON;
@@ -102,7 +102,8 @@ static enum walk_next visit(void *arg, struct item *newest)
 int partition_copy_step(struct partition *p, uint32_t max)
 {
     p->copy.rests = 0;
-    if (p->copy.state == COPY_RUNS && item_walk_step(p, &p->copy.walk, max, visit, p) == 1) {
+    if (p->copy.state == COPY_RUNS &&
+        item_walk_step(&p->items, &p->copy.walk, max, visit, p) == 1) {
         p->copy.state = COPY_NONE;
         item_walk_reset(&p->copy.walk);
     }

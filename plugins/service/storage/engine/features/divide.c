@@ -3,7 +3,7 @@
  * Divides the pages and batches of a partition among its children; see divide.h. */
 #include "features/divide.h"
 
-#include "partition_private.h"
+#include "features/features.h"
 
 #define FOLLOWED_LOOKS 100u /* an only replica keeps recent batches for so many upkeeps */
 #define RECORD_COST    32   /* in addition to its bytes */
@@ -57,7 +57,7 @@ static int record_sift(const struct partition *p, const struct sieve *sieve, str
 
 static void batches_keep(struct partition *p)
 {
-    p->followed = p->followed > FOLLOWED_LOOKS ? p->followed : FOLLOWED_LOOKS;
+    p->log.followed = p->log.followed > FOLLOWED_LOOKS ? p->log.followed : FOLLOWED_LOOKS;
 }
 
 /* ---- pages ----------------------------------------------------------------------------------- */
@@ -99,9 +99,9 @@ int partition_divide_page(struct partition *p, const struct sieve *sieve, uint32
     if (rc != 0) {
         return rc;
     }
-    if (is_last && p->hw > 0) {
+    if (is_last && p->items.hw > 0) {
         kvs_buf_varint(page, p->conf.leader_epoch);
-        kvs_buf_varint(page, p->hw - 1);
+        kvs_buf_varint(page, p->items.hw - 1);
         record_put(page, &(struct record){.kind = RECORD_NOOP});
     }
     return page->failed ? KVS_ENOMEM : 0;
@@ -134,7 +134,7 @@ static int batch_reseal(const struct partition *p, struct kvs_batch_header h, st
     h.raw_size = (uint32_t)(b->len - KVS_BATCH_HEADER_SIZE);
     if (sees_all ||
         (h.codec != KVS_CODEC_NONE && p->conf.codec != NULL && h.raw_size >= COMPRESS_SIZE_MIN)) {
-        rc = batch_compress(p, b);
+        rc = batch_compress(&p->log, b);
     }
     h.codec = rc == 0 ? p->conf.codec->id : KVS_CODEC_NONE;
     h.total_size = (uint32_t)b->len;
@@ -148,7 +148,7 @@ static int batch_divide(struct partition *p, struct kvs_batch_header h, struct k
     static const char HEADER[KVS_BATCH_HEADER_SIZE];
     struct kvs_buf b;
     char *owned;
-    int rc = batch_unpack(p, &h, &payload, &owned, NULL);
+    int rc = batch_unpack(&p->log, &h, &payload, &owned, NULL);
 
     kvs_buf_init(&b, p->host, &storage_batches);
     kvs_buf_append(&b, HEADER, sizeof HEADER);
@@ -171,7 +171,7 @@ static int is_in_log(const struct partition *p, const struct kvs_batch_header *h
     uint32_t epoch;
     uint64_t end;
 
-    partition_epoch_end(p, h->leader_epoch, &epoch, &end);
+    log_epoch_end(&p->log, h->leader_epoch, &epoch, &end);
     return epoch == h->leader_epoch && h->base_offset + h->count <= end;
 }
 
@@ -210,7 +210,7 @@ int partition_inherit(struct partition *p, struct kvs_slice batches, struct divi
 
 int partition_divide(struct partition *p, struct division *d)
 {
-    const struct batch *b = d->next < d->end ? cache_find(p, d->next) : NULL;
+    const struct batch *b = d->next < d->end ? cache_find(&p->log, d->next) : NULL;
     int rc = b == NULL && d->next < d->end ? KVS_ENOTFOUND : 0;
 
     batches_keep(p);
@@ -222,10 +222,10 @@ int partition_divide(struct partition *p, struct division *d)
 
 int partition_find_cut(const struct partition *p, uint32_t freeze, struct version *ret_cut)
 {
-    for (uint32_t i = 0; i < p->epoch_count; i++) {
-        if (p->epochs[i].epoch >= freeze) {
-            *ret_cut = (struct version){p->epochs[i].epoch, p->epochs[i].start};
-            return p->epochs[i].start < p->hw;
+    for (uint32_t i = 0; i < p->log.epoch_count; i++) {
+        if (p->log.epochs[i].epoch >= freeze) {
+            *ret_cut = (struct version){p->log.epochs[i].epoch, p->log.epochs[i].start};
+            return p->log.epochs[i].start < p->items.hw;
         }
     }
     return 0;

@@ -84,7 +84,7 @@ static void walk_decisions(const struct partition *p, uint64_t now_ms, struct kv
 static int walk_answers(const struct partition *p, uint64_t *offset, uint64_t now_ms,
                         struct kvs_buf *b)
 {
-    const struct answer *a = p->answer_oldest;
+    const struct answer *a = p->answers.oldest;
 
     while (a != NULL && a->offset < *offset) {
         a = a->newer;
@@ -172,13 +172,13 @@ static int traces_write(struct partition *p, struct kvs_slice packed, struct wri
     struct draft d;
     int rc;
 
-    if (p->refuse_all) {
+    if (p->log.refuse_all) {
         return KVS_ENOREPLICAS; /* R2 */
     }
     rc = draft_open(p, packed.len + RECORD_SIZE_EXTRA, &d);
     if (rc == 0 && packed.len > 0) {
         rc = draft_add(p, &d, &(struct record){.kind = RECORD_TRACES, .answers = packed});
-        partition_post(p);
+        items_post(&p->items);
     }
     return rc != 0 ? rc : draft_end(p, &d, wb);
 }

@@ -14,7 +14,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "partition_private.h"
+#include "features/features.h"
 
 #define WAKES_PER_ROUND 256u
 #define BUCKETS_MIN     16u
@@ -160,7 +160,7 @@ static int reserve(struct partition *p)
 
 static int watch(struct partition *p, uint64_t hash, struct partition_watch *w)
 {
-    int rc = p->closing ? KVS_ESTATE : reserve(p);
+    int rc = p->log.closing ? KVS_ESTATE : reserve(p);
 
     if (rc == 0) {
         w->hash = hash;
@@ -271,7 +271,9 @@ static void wake_all(struct partition *p, uint64_t hash)
 
         next = at->next;
         if (w->hash == hash) {
-            w->passed = w->has_shape ? log_position(p, p->purged - (p->purged > 0)) : w->passed;
+            w->passed = w->has_shape
+                            ? log_position(&p->log, p->items.purged - (p->items.purged > 0))
+                            : w->passed;
             wake(p, w);
         }
     }
@@ -325,10 +327,10 @@ static void prefixes_pass(struct partition *p, const struct pending *e)
     g.owner = parts.partition_key.len > 0 ? parts.partition_key : parts.key;
     position_pass(&g, 0, item_name(e->item));
     if (has_secondary_shape(&p->watches)) {
-        (void)secondaries_each(p, e->item, key_pass, &g);
+        (void)secondaries_each(&p->items, e->item, key_pass, &g);
     }
     if (has_secondary_shape(&p->watches) && e->previous != NULL) {
-        (void)secondaries_each(p, e->previous, key_pass, &g);
+        (void)secondaries_each(&p->items, e->previous, key_pass, &g);
     }
 }
 

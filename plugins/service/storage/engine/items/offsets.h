@@ -6,46 +6,48 @@
 #ifndef STORAGE_OFFSETS_H
 #define STORAGE_OFFSETS_H
 
+#include "items/items.h"
+
 /* Adds a record at leo. The caller has reserved room for it in the ring. */
-static inline void offsets_push(struct partition *p, struct pending record)
+static inline void offsets_push(struct items *items, struct pending record)
 {
-    KVS_ASSERT(p->host, p->leo - p->purged < p->ring_cap);
-    *pending_at(p, p->leo) = record;
-    p->offsets.leo++;
+    KVS_ASSERT(items->host, items->leo - items->purged < items->ring_cap);
+    *pending_at(items, items->leo) = record;
+    items->offsets.leo++;
 }
 
 /* Removes the last record, and returns it. R10: a committed record is never removed. */
-static inline struct pending offsets_pop(struct partition *p)
+static inline struct pending offsets_pop(struct items *items)
 {
-    KVS_ASSERT(p->host, p->hw < p->leo);
-    return *pending_at(p, --p->offsets.leo);
+    KVS_ASSERT(items->host, items->hw < items->leo);
+    return *pending_at(items, --items->offsets.leo);
 }
 
-static inline void offsets_commit(struct partition *p, uint64_t hw)
+static inline void offsets_commit(struct items *items, uint64_t hw)
 {
-    KVS_ASSERT(p->host, p->hw <= hw && hw <= p->leo);
-    p->offsets.hw = hw;
+    KVS_ASSERT(items->host, items->hw <= hw && hw <= items->leo);
+    items->offsets.hw = hw;
 }
 
 /* Takes the oldest record out of the ring, and returns it. It must be committed. */
-static inline struct pending offsets_purge_next(struct partition *p)
+static inline struct pending offsets_purge_next(struct items *items)
 {
-    KVS_ASSERT(p->host, p->purged < p->hw);
-    return *pending_at(p, p->offsets.purged++);
+    KVS_ASSERT(items->host, items->purged < items->hw);
+    return *pending_at(items, items->offsets.purged++);
 }
 
-static inline void offsets_set_durable(struct partition *p, uint64_t end)
+static inline void offsets_set_durable(struct items *items, uint64_t end)
 {
-    KVS_ASSERT(p->host, end <= p->leo);
-    p->offsets.durable = end;
+    KVS_ASSERT(items->host, end <= items->leo);
+    items->offsets.durable = end;
 }
 
 /* For a recovery: lets the log end at this offset, with everything before it committed. The ring
  * must be empty, or its versions would never be freed. */
-static inline void offsets_reset(struct partition *p, uint64_t offset)
+static inline void offsets_reset(struct items *items, uint64_t offset)
 {
-    KVS_ASSERT(p->host, p->purged == p->leo);
-    p->offsets.leo = p->offsets.hw = p->offsets.purged = offset;
+    KVS_ASSERT(items->host, items->purged == items->leo);
+    items->offsets.leo = items->offsets.hw = items->offsets.purged = offset;
 }
 
 #endif

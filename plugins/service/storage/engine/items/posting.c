@@ -1,109 +1,89 @@
 /* SPDX-License-Identifier: MIT
  *
  * Posts what a partition holds to the account of its server; see posting.h. */
-#include "partition_private.h"
+#include "items/items.h"
 
-static uint64_t twin_memory(const struct partition *p, const struct kvs_index_map *twin)
+static uint64_t twin_memory(const struct items *items, const struct kvs_index_map *twin)
 {
-    return twin == NULL ? 0 : p->conf.ordered->memory(twin);
+    return twin == NULL ? 0 : items->conf->ordered->memory(twin);
 }
 
-static uint64_t maps_memory(const struct partition *p)
+static uint64_t maps_memory(const struct items *items)
 {
-    const struct kvs_index_ops *ordered = p->conf.ordered;
-    uint64_t bytes = p->conf.index->memory(p->index) + twin_memory(p, p->twin);
+    const struct kvs_index_ops *ordered = items->conf->ordered;
+    uint64_t bytes = items->conf->index->memory(items->index) + twin_memory(items, items->twin);
 
-    bytes += p->expiry == NULL ? 0 : ordered->memory(p->expiry);
-    for (uint32_t i = 0; i < p->secondary_count; i++) {
-        bytes += ordered->memory(p->secondaries[i]->map) + twin_memory(p, p->secondaries[i]->twin);
+    bytes += items->expiry == NULL ? 0 : ordered->memory(items->expiry);
+    for (uint32_t i = 0; i < items->secondary_count; i++) {
+        bytes += ordered->memory(items->secondaries[i]->map) +
+                 twin_memory(items, items->secondaries[i]->twin);
     }
-    for (const struct secondary *s = p->dropped; s != NULL; s = s->next) {
-        bytes += ordered->memory(s->map) + twin_memory(p, s->twin);
+    for (const struct secondary *s = items->dropped; s != NULL; s = s->next) {
+        bytes += ordered->memory(s->map) + twin_memory(items, s->twin);
     }
     return bytes;
 }
 
-struct holding partition_holding(const struct partition *p)
+struct holding items_holding(const struct items *items)
 {
-    uint64_t staying = p->live_bytes + p->entry_bytes + maps_memory(p);
-    struct holding h = {.remembered = p->answer_bytes + p->conf.index->memory(p->answers),
-                        .replies = p->reply_bytes,
-                        .intents = p->intent_bytes,
-                        .leaving = p->item_bytes - p->live_bytes};
+    uint64_t staying = items->live_bytes + items->entry_bytes + maps_memory(items);
+    struct holding h = {.remembered = items->posting.answer_bytes +
+                                      items->conf->index->memory(items->posting.answers),
+                        .replies = items->posting.reply_bytes,
+                        .intents = items->intent_bytes,
+                        .leaving = items->item_bytes - items->live_bytes};
 
-    if (p->conf.limits.evicts && !p->is_damaged) {
-        *(p->is_incoming ? &h.incoming : &h.cached) = staying;
+    if (items->conf->limits.evicts && !items->is_damaged) {
+        *(items->posting.is_incoming ? &h.incoming : &h.cached) = staying;
     }
-    h.expired = p->is_damaged ? 0 : p->cleaning.expired_bytes;
-    h.all = staying + h.remembered + h.leaving + h.replies + p->trace_bytes;
-    h.remembered -= p->inherited_bytes; /* they take nobody's share: the split had room for them */
+    h.expired = items->is_damaged ? 0 : items->posting.expired_bytes;
+    h.all = staying + h.remembered + h.leaving + h.replies + items->posting.trace_bytes;
+    h.remembered -=
+        items->posting.inherited_bytes; /* they take nobody's share: the split had room for them */
     return h;
 }
 
-uint64_t partition_response_bytes(const struct partition *p)
+static void table_add(const struct items *items, uint64_t bytes)
 {
-    return p->answer_bytes;
-}
-
-static void table_add(const struct partition *p, uint64_t bytes)
-{
-    if (p->conf.table_bytes != NULL && bytes != 0) {
-        (void)atomic_fetch_add_explicit(p->conf.table_bytes, bytes, memory_order_relaxed);
+    if (items->conf->table_bytes != NULL && bytes != 0) {
+        (void)atomic_fetch_add_explicit(items->conf->table_bytes, bytes, memory_order_relaxed);
     }
 }
 
-static void post(struct partition *p, struct holding now)
+static void post(struct items *items, struct holding now)
 {
-    table_add(p, now.all - p->posted.all);
-    account_post(p->conf.account, &p->posted, now);
+    table_add(items, now.all - items->posting.posted.all);
+    account_post(items->conf->account, &items->posting.posted, now);
 }
 
-void partition_post(struct partition *p)
+void items_post(struct items *items)
 {
-    expiry_settle(p);
-    p->posted_item_bytes = p->item_bytes;
-    post(p, partition_holding(p));
+    expiry_settle(items);
+    items->posting.posted_item_bytes = items->item_bytes;
+    post(items, items_holding(items));
 }
 
-void post_growth(struct partition *p)
+void post_growth(struct items *items)
 {
-    if (p->item_bytes >= p->posted_item_bytes + SMALL_WRITE) {
-        partition_post(p);
+    if (items->item_bytes >= items->posting.posted_item_bytes + SMALL_WRITE) {
+        items_post(items);
     }
 }
 
-void post_freed(struct partition *p, uint64_t before_bytes)
+void post_freed(struct items *items, uint64_t before_bytes)
 {
-    uint64_t freed = before_bytes - p->item_bytes;
+    uint64_t freed = before_bytes - items->item_bytes;
 
-    if (before_bytes != p->posted_item_bytes || freed > p->posted.leaving) {
-        partition_post(p);
+    if (before_bytes != items->posting.posted_item_bytes || freed > items->posting.posted.leaving) {
+        items_post(items);
         return;
     }
-    p->posted_item_bytes = p->item_bytes;
-    table_add(p, 0 - freed);
-    account_freed(p->conf.account, &p->posted, freed);
+    items->posting.posted_item_bytes = items->item_bytes;
+    table_add(items, 0 - freed);
+    account_freed(items->conf->account, &items->posting.posted, freed);
 }
 
-struct holding partition_posted(const struct partition *p)
+void items_withdraw(struct items *items)
 {
-    return p->posted;
-}
-
-void partition_incoming_set(struct partition *p, uint32_t is_incoming)
-{
-    p->is_incoming = is_incoming;
-    partition_post(p);
-}
-
-void partition_withdraw(struct partition *p)
-{
-    post(p, (struct holding){0});
-}
-
-int partition_has_posted(const struct partition *p)
-{
-    struct holding now = partition_holding(p);
-
-    return p->open != NULL || p->is_occupied || memcmp(&now, &p->posted, sizeof now) == 0;
+    post(items, (struct holding){0});
 }

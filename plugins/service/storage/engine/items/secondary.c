@@ -8,22 +8,22 @@
  *
  * A put or a patch is refused if an index cannot hold its value (too long, too many, wrong type).
  * Such values of Redis commands, and of items that are stored already, are left out and counted. */
+#include "items/items.h"
 #include "kvs/levels.h"
 #include "kvs/method.h"
-#include "partition_private.h"
 
 /* ---- builds ---------------------------------------------------------------------------------- */
 
-int build_has(const struct partition *p, const struct secondary *s, const struct item *it)
+int build_has(const struct items *items, const struct secondary *s, const struct item *it)
 {
-    return s->state == BUILD_READY || (s->state == BUILD_RUNNING && is_marked(p, it));
+    return s->state == BUILD_READY || (s->state == BUILD_RUNNING && is_marked(items, it));
 }
 
-void build_forget(struct partition *p, const struct secondary *s)
+void build_forget(struct items *items, const struct secondary *s)
 {
-    if (p->build.index == s) {
-        p->build.index = NULL;
-        p->build.uneven |= !p->build.searching;
+    if (items->build.index == s) {
+        items->build.index = NULL;
+        items->build.uneven |= !items->build.searching;
     }
 }
 
@@ -34,14 +34,14 @@ int build_is_in_doubt(const struct secondary *s)
 
 /* ---- entries --------------------------------------------------------------------------------- */
 
-static struct kvs_slice composite(struct partition *p, uint32_t type, struct kvs_slice encoded,
+static struct kvs_slice composite(struct items *items, uint32_t type, struct kvs_slice encoded,
                                   struct kvs_slice key, size_t *ret_prefix_len)
 {
-    kvs_buf_clear(&p->scratch);
-    partition_position(&p->scratch, type, encoded);
-    *ret_prefix_len = p->scratch.len;
-    kvs_buf_append(&p->scratch, key.ptr, key.len);
-    return p->scratch.failed ? kvs_slice(NULL, 0) : kvs_buf_slice(&p->scratch);
+    kvs_buf_clear(&items->scratch);
+    partition_position(&items->scratch, type, encoded);
+    *ret_prefix_len = items->scratch.len;
+    kvs_buf_append(&items->scratch, key.ptr, key.len);
+    return items->scratch.failed ? kvs_slice(NULL, 0) : kvs_buf_slice(&items->scratch);
 }
 
 static size_t entry_size(const struct entry *e)
@@ -49,33 +49,33 @@ static size_t entry_size(const struct entry *e)
     return sizeof *e + (e->has_tag ? TAG_SIZE : 0u) + e->len;
 }
 
-static void entry_free(struct partition *p, struct entry *e)
+static void entry_free(struct items *items, struct entry *e)
 {
-    p->entry_bytes -= entry_size(e);
-    kvs_free(p->host, &storage_index, e, entry_size(e));
+    items->entry_bytes -= entry_size(e);
+    kvs_free(items->host, &storage_index, e, entry_size(e));
 }
 
-struct entry *secondary_entry(struct partition *p, const struct secondary *s, struct kvs_slice name,
+struct entry *secondary_entry(struct items *items, const struct secondary *s, struct kvs_slice name,
                               struct kvs_slice encoded)
 {
     size_t prefix_len;
-    struct kvs_slice key = composite(p, s->def.type, encoded, name, &prefix_len);
+    struct kvs_slice key = composite(items, s->def.type, encoded, name, &prefix_len);
 
     /* If the entry exists, the scratch buffer has been large enough for its key before. */
-    return key.ptr == NULL ? NULL : p->conf.ordered->get(s->map, key);
+    return key.ptr == NULL ? NULL : items->conf->ordered->get(s->map, key);
 }
 
-int secondary_finds(struct partition *p, const struct secondary *s, const struct item *it,
+int secondary_finds(struct items *items, const struct secondary *s, const struct item *it,
                     struct kvs_slice encoded)
 {
     size_t prefix_len;
-    struct kvs_slice key = composite(p, s->def.type, encoded, item_name(it), &prefix_len);
+    struct kvs_slice key = composite(items, s->def.type, encoded, item_name(it), &prefix_len);
 
-    return key.ptr == NULL || p->conf.ordered->get(s->map, key) != NULL;
+    return key.ptr == NULL || items->conf->ordered->get(s->map, key) != NULL;
 }
 
 struct change {
-    struct partition *p;
+    struct items *items;
     struct item *it;
     struct item *copy;            /* for secondaries_move */
     const struct secondary *only; /* NULL: every index */
@@ -85,13 +85,13 @@ struct change {
 
 static int is_changed(const struct change *c, const struct secondary *s)
 {
-    return c->only != NULL ? c->only == s : build_has(c->p, s, c->it);
+    return c->only != NULL ? c->only == s : build_has(c->items, s, c->it);
 }
 
 static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
 {
     struct change *c = arg;
-    const struct kvs_index_ops *ops = c->p->conf.ordered;
+    const struct kvs_index_ops *ops = c->items->conf->ordered;
     struct kvs_slice key;
     struct entry *e;
     size_t prefix_len, tag_size = item_has_tag(c->it) ? TAG_SIZE : 0u;
@@ -101,7 +101,7 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     }
     s->has_had_several |= c->last == s;
     c->last = s;
-    key = composite(c->p, s->def.type, encoded, item_name(c->it), &prefix_len);
+    key = composite(c->items, s->def.type, encoded, item_name(c->it), &prefix_len);
     if (key.ptr == NULL) {
         return KVS_ENOMEM;
     }
@@ -112,7 +112,7 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
         c->done++;
         return 0;
     }
-    e = kvs_alloc(c->p->host, &storage_index, sizeof *e + tag_size + key.len);
+    e = kvs_alloc(c->items->host, &storage_index, sizeof *e + tag_size + key.len);
     if (e == NULL) {
         return KVS_ENOMEM;
     }
@@ -123,9 +123,9 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     e->has_tag = tag_size > 0;
     memcpy(e->bytes, item_name(c->it).ptr - tag_size, tag_size);
     memcpy(e->bytes + tag_size, key.ptr, key.len);
-    c->p->entry_bytes += entry_size(e);
-    if (entries_put(c->p, s, e) != 0) {
-        entry_free(c->p, e);
+    c->items->entry_bytes += entry_size(e);
+    if (entries_put(c->items, s, e) != 0) {
+        entry_free(c->items, e);
         return KVS_ENOMEM;
     }
     c->done++;
@@ -143,13 +143,13 @@ static int remove_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     if (c->done++ == c->limit) {
         return 1; /* undo only the keys that were added */
     }
-    e = secondary_entry(c->p, s, item_name(c->it), encoded);
+    e = secondary_entry(c->items, s, item_name(c->it), encoded);
     if (e != NULL && e->item == c->it) {
         e->item = NULL;
     }
     if (e != NULL && --e->refs == 0) {
-        entries_del(c->p, s, e);
-        entry_free(c->p, e);
+        entries_del(c->items, s, e);
+        entry_free(c->items, e);
     }
     return 0;
 }
@@ -157,7 +157,8 @@ static int remove_one(void *arg, struct secondary *s, struct kvs_slice encoded)
 static int move_one(void *arg, struct secondary *s, struct kvs_slice encoded)
 {
     struct change *c = arg;
-    struct entry *e = is_changed(c, s) ? secondary_entry(c->p, s, item_name(c->it), encoded) : NULL;
+    struct entry *e =
+        is_changed(c, s) ? secondary_entry(c->items, s, item_name(c->it), encoded) : NULL;
 
     if (e != NULL) {
         e->item = c->copy;
@@ -165,16 +166,17 @@ static int move_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     return 0;
 }
 
-void secondaries_move(struct partition *p, struct item *it, struct item *copy)
+void secondaries_move(struct items *items, struct item *it, struct item *copy)
 {
-    (void)secondaries_each(p, it, move_one, &(struct change){.p = p, .it = it, .copy = copy});
+    (void)secondaries_each(items, it, move_one,
+                           &(struct change){.items = items, .it = it, .copy = copy});
 }
 
 /* Counts a version in or out, in those indexes of the change that have left a value of it out. */
 static void count_left_out(const struct change *c, uint32_t left_out, int is_added)
 {
     for (uint32_t i = 0; left_out != 0; i++, left_out >>= 1) {
-        struct secondary *s = c->p->secondaries[i];
+        struct secondary *s = c->items->secondaries[i];
 
         if ((left_out & 1u) != 0 && is_changed(c, s)) {
             s->left_out = is_added ? s->left_out + 1 : s->left_out - 1;
@@ -184,7 +186,8 @@ static void count_left_out(const struct change *c, uint32_t left_out, int is_add
 
 static int add_all(struct change *c, struct misfit *ret_misfit)
 {
-    struct key_visit v = {.p = c->p, .fn = add_one, .arg = c, .finds_misfit = ret_misfit != NULL};
+    struct key_visit v = {
+        .items = c->items, .fn = add_one, .arg = c, .finds_misfit = ret_misfit != NULL};
     int rc = secondary_keys_visit(c->it, &v);
 
     if (rc == 0 && ret_misfit != NULL && v.misfit.cause != MISFIT_NONE) {
@@ -194,41 +197,34 @@ static int add_all(struct change *c, struct misfit *ret_misfit)
     if (rc == 0) {
         count_left_out(c, v.left_out, 1);
     } else {
-        struct change undo = {.p = c->p, .it = c->it, .only = c->only, .limit = c->done};
+        struct change undo = {.items = c->items, .it = c->it, .only = c->only, .limit = c->done};
 
-        (void)secondaries_each(c->p, c->it, remove_one, &undo);
+        (void)secondaries_each(c->items, c->it, remove_one, &undo);
     }
     return rc;
 }
 
-int secondaries_add(struct partition *p, struct item *it, struct misfit *ret_misfit)
+int secondaries_add(struct items *items, struct item *it, struct misfit *ret_misfit)
 {
-    return add_all(&(struct change){.p = p, .it = it}, ret_misfit);
+    return add_all(&(struct change){.items = items, .it = it}, ret_misfit);
 }
 
-int secondary_add(struct partition *p, struct secondary *s, struct item *it)
+int secondary_add(struct items *items, struct secondary *s, struct item *it)
 {
-    return add_all(&(struct change){.p = p, .it = it, .only = s}, NULL);
+    return add_all(&(struct change){.items = items, .it = it, .only = s}, NULL);
 }
 
-void secondaries_remove(struct partition *p, struct item *it)
+void secondaries_remove(struct items *items, struct item *it)
 {
-    struct change c = {.p = p, .it = it, .limit = UINT32_MAX};
-    struct key_visit v = {.p = p, .fn = remove_one, .arg = &c};
+    struct change c = {.items = items, .it = it, .limit = UINT32_MAX};
+    struct key_visit v = {.items = items, .fn = remove_one, .arg = &c};
 
     (void)secondary_keys_visit(it, &v);
     count_left_out(&c, v.left_out, 0);
 }
 
-uint64_t partition_left_out(const struct partition *p, uint32_t secondary_id)
-{
-    const struct secondary *s = secondary_find(p, secondary_id);
-
-    return s == NULL ? 0 : s->left_out;
-}
-
 struct has {
-    struct partition *p;
+    struct items *items;
     const struct secondary *s;
     struct kvs_slice prefix;
 };
@@ -240,21 +236,21 @@ static int has_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     if (s != h->s) {
         return 0;
     }
-    kvs_buf_clear(&h->p->scratch);
-    partition_position(&h->p->scratch, s->def.type, encoded);
-    return kvs_slice_eq(kvs_buf_slice(&h->p->scratch), h->prefix);
+    kvs_buf_clear(&h->items->scratch);
+    partition_position(&h->items->scratch, s->def.type, encoded);
+    return kvs_slice_eq(kvs_buf_slice(&h->items->scratch), h->prefix);
 }
 
-int secondary_has(struct partition *p, const struct item *it, struct secondary *s,
+int secondary_has(struct items *items, const struct item *it, struct secondary *s,
                   struct kvs_slice prefix)
 {
-    struct has h = {p, s, prefix};
+    struct has h = {items, s, prefix};
 
-    return secondaries_each(p, it, has_one, &h) == 1;
+    return secondaries_each(items, it, has_one, &h) == 1;
 }
 
 struct earlier {
-    struct partition *p;
+    struct items *items;
     const struct item *it;
     const struct secondary *s;
     struct kvs_slice entry, begin;
@@ -271,8 +267,8 @@ static int is_earlier(void *arg, struct secondary *s, struct kvs_slice encoded)
         return 0;
     }
     /* This cannot fail: the scratch buffer has been large enough for this key before. */
-    key = composite(e->p, s->def.type, encoded, item_name(e->it), &prefix_len);
-    KVS_ASSERT(e->p->host, key.ptr != NULL);
+    key = composite(e->items, s->def.type, encoded, item_name(e->it), &prefix_len);
+    KVS_ASSERT(e->items->host, key.ptr != NULL);
     if (e->descending) {
         return kvs_slice_cmp(key, e->entry) > 0 &&
                (e->begin.ptr == NULL || kvs_slice_cmp(key, e->begin) < 0);
@@ -281,20 +277,20 @@ static int is_earlier(void *arg, struct secondary *s, struct kvs_slice encoded)
            (e->begin.ptr == NULL || kvs_slice_cmp(key, e->begin) >= 0);
 }
 
-int secondary_has_earlier(struct partition *p, const struct item *it, struct secondary *s,
+int secondary_has_earlier(struct items *items, const struct item *it, struct secondary *s,
                           struct kvs_slice entry, struct kvs_slice begin, uint32_t descending)
 {
-    struct earlier e = {p, it, s, entry, begin, descending};
+    struct earlier e = {items, it, s, entry, begin, descending};
 
-    return s->has_had_several && secondaries_each(p, it, is_earlier, &e) == 1;
+    return s->has_had_several && secondaries_each(items, it, is_earlier, &e) == 1;
 }
 
 /* ---- explicit keys --------------------------------------------------------------------------- */
 
-static const char *no_such_index(const struct partition *p, struct kvs_slice name,
+static const char *no_such_index(const struct items *items, struct kvs_slice name,
                                  struct kvs_arena *arena)
 {
-    const char **names = kvs_arena_alloc(arena, (p->secondary_count + 1) * sizeof *names);
+    const char **names = kvs_arena_alloc(arena, (items->secondary_count + 1) * sizeof *names);
     char guess[KVS_GUESS_SIZE];
     char shown[KVS_TABLE_NAME_SIZE_MAX + 1] = ""; /* name may contain any bytes */
 
@@ -304,33 +300,33 @@ static const char *no_such_index(const struct partition *p, struct kvs_slice nam
     for (size_t i = 0; i < name.len && i < KVS_TABLE_NAME_SIZE_MAX; i++) {
         shown[i] = name.ptr[i] < ' ' || name.ptr[i] > '~' ? '?' : name.ptr[i];
     }
-    for (uint32_t i = 0; i < p->secondary_count; i++) {
-        names[i] = p->secondaries[i]->def.name;
+    for (uint32_t i = 0; i < items->secondary_count; i++) {
+        names[i] = items->secondaries[i]->def.name;
     }
-    names[p->secondary_count] = NULL;
+    names[items->secondary_count] = NULL;
     return kvs_arena_printf(arena, "the table has no index '%s'%s", shown,
                             kvs_guess(name, names, guess));
 }
 
 /* Checks whether the client may set values of this index. Returns 0; KVS_EINVAL with the reason in
  * *ret_detail; or KVS_ENOMEM if there is no memory for the reason. */
-static int explicit_check(const struct partition *p, struct kvs_slice name, struct kvs_arena *arena,
+static int explicit_check(const struct items *items, struct kvs_slice name, struct kvs_arena *arena,
                           const char **ret_detail)
 {
     uint32_t i = 0;
 
-    while (i < p->secondary_count && !kvs_slice_eq_str(name, p->secondaries[i]->def.name)) {
+    while (i < items->secondary_count && !kvs_slice_eq_str(name, items->secondaries[i]->def.name)) {
         i++;
     }
-    if (i < p->secondary_count && p->secondaries[i]->def.path[0] == '\0') {
+    if (i < items->secondary_count && items->secondaries[i]->def.path[0] == '\0') {
         return 0;
     }
     *ret_detail =
-        i == p->secondary_count
-            ? no_such_index(p, name, arena)
+        i == items->secondary_count
+            ? no_such_index(items, name, arena)
             : kvs_arena_printf(
                   arena, "index '%s' reads its keys from the value: leave them out of the request",
-                  p->secondaries[i]->def.name);
+                  items->secondaries[i]->def.name);
     return *ret_detail == NULL ? KVS_ENOMEM : KVS_EINVAL;
 }
 
@@ -348,7 +344,7 @@ static int explicit_refuse(const struct secondary_def *def, enum misfit_cause ca
 }
 
 /* Encodes the values, grouped by index, because they are returned in that order. */
-int explicit_encode(struct partition *p, const struct index_value *values, uint32_t count,
+int explicit_encode(struct items *items, const struct index_value *values, uint32_t count,
                     struct kvs_buf *b, struct kvs_arena *arena, const char **ret_detail)
 {
     char encoded[KVS_INDEX_KEY_SIZE_MAX];
@@ -356,16 +352,16 @@ int explicit_encode(struct partition *p, const struct index_value *values, uint3
     size_t len;
 
     for (uint32_t i = 0; i < count; i++) {
-        int rc = explicit_check(p, values[i].name, arena, ret_detail);
+        int rc = explicit_check(items, values[i].name, arena, ret_detail);
 
         /* Count the search for a similar name as work: it takes as long as several writes. */
         if (rc != 0) {
-            p->work += p->secondary_count * values[i].name.len / 4;
+            items->work += items->secondary_count * values[i].name.len / 4;
             return rc;
         }
     }
-    for (uint32_t at = 0; at < p->secondary_count; at++) {
-        const struct secondary_def *def = &p->secondaries[at]->def;
+    for (uint32_t at = 0; at < items->secondary_count; at++) {
+        const struct secondary_def *def = &items->secondaries[at]->def;
 
         for (uint32_t i = 0; i < count; i++) {
             if (!kvs_slice_eq_str(values[i].name, def->name)) {
@@ -380,7 +376,7 @@ int explicit_encode(struct partition *p, const struct index_value *values, uint3
                     ret_detail);
             }
             if (def->type == SECONDARY_NUMBER &&
-                p->conf.limits.feature_level < KVS_LEVEL_EXACT_NUMBERS) {
+                items->conf->limits.feature_level < KVS_LEVEL_EXACT_NUMBERS) {
                 len = secondary_number_round(encoded, len);
             }
             taken++;
@@ -406,116 +402,108 @@ static int is_any(void *arg, const void *entry)
     return 1;
 }
 
-static void secondary_drop(struct partition *p, struct secondary *s)
+static void secondary_drop(struct items *items, struct secondary *s)
 {
-    build_forget(p, s);
-    s->next = p->dropped;
-    p->dropped = s;
+    build_forget(items, s);
+    s->next = items->dropped;
+    items->dropped = s;
 }
 
-int secondaries_shed(struct partition *p, uint32_t max)
+int secondaries_shed(struct items *items, uint32_t max)
 {
-    const struct kvs_index_ops *ops = p->conf.ordered;
-    struct secondary *s = p->dropped;
+    const struct kvs_index_ops *ops = items->conf->ordered;
+    struct secondary *s = items->dropped;
 
     for (uint32_t i = 0; s != NULL && i < max; i++) {
         struct kvs_index_cursor c;
 
         ops->seek(s->map, kvs_slice(NULL, 0), KVS_INDEX_GE, &c);
         if (c.entry == NULL) {
-            p->dropped = s->next;
+            items->dropped = s->next;
             ops->map_free(s->map);
             if (s->twin != NULL) {
                 ops->map_free(s->twin);
             }
-            kvs_free(p->host, &storage_other, s, sizeof *s);
+            kvs_free(items->host, &storage_other, s, sizeof *s);
             return 1;
         }
-        entries_del(p, s, c.entry);
-        entry_free(p, c.entry);
+        entries_del(items, s, c.entry);
+        entry_free(items, c.entry);
     }
     return s != NULL;
 }
 
-void secondaries_free(struct partition *p)
+void secondaries_free(struct items *items)
 {
-    while (p->secondary_count > 0) {
-        secondary_drop(p, p->secondaries[--p->secondary_count]);
+    while (items->secondary_count > 0) {
+        secondary_drop(items, items->secondaries[--items->secondary_count]);
     }
-    while (secondaries_shed(p, UINT32_MAX)) {
+    while (secondaries_shed(items, UINT32_MAX)) {
     }
 }
 
-struct secondary *secondary_find(const struct partition *p, uint32_t id)
+struct secondary *secondary_find(const struct items *items, uint32_t id)
 {
-    for (uint32_t i = 0; i < p->secondary_count; i++) {
-        if (p->secondaries[i]->def.id == id) {
-            return p->secondaries[i];
+    for (uint32_t i = 0; i < items->secondary_count; i++) {
+        if (items->secondaries[i]->def.id == id) {
+            return items->secondaries[i];
         }
     }
     return NULL;
 }
 
-static int secondary_new(struct partition *p, const struct secondary_def *def,
+static int secondary_new(struct items *items, const struct secondary_def *def,
                          struct kvs_error *err)
 {
     struct kvs_index_conf conf = {.key_of = entry_key, .tag = &storage_index};
-    struct secondary *s = kvs_calloc(p->host, &storage_other, sizeof *s);
+    struct secondary *s = kvs_calloc(items->host, &storage_other, sizeof *s);
 
-    if (s == NULL || p->conf.ordered->map_new(p->conf.ordered_self, &conf, &s->map) != 0) {
-        kvs_free(p->host, &storage_other, s, sizeof *s);
+    if (s == NULL ||
+        items->conf->ordered->map_new(items->conf->ordered_self, &conf, &s->map) != 0) {
+        kvs_free(items->host, &storage_other, s, sizeof *s);
         return kvs_err(err, KVS_ENOMEM, "index '%s': out of memory", def->name);
     }
-    if (p->conf.ordered->rank_by != NULL) {
-        p->conf.ordered->rank_by(s->map, is_any);
+    if (items->conf->ordered->rank_by != NULL) {
+        items->conf->ordered->rank_by(s->map, is_any);
     }
     s->def = *def;
-    s->state = p->conf.index->count(p->index) == 0 ? BUILD_READY : BUILD_WAITS;
-    p->secondaries[p->secondary_count++] = s;
+    s->state = items->conf->index->count(items->index) == 0 ? BUILD_READY : BUILD_WAITS;
+    items->secondaries[items->secondary_count++] = s;
     return 0;
 }
 
-int partition_secondaries_set(struct partition *p, const struct secondary_def *defs, uint32_t count,
-                              struct kvs_error *err)
+int secondaries_set(struct items *items, const struct secondary_def *defs, uint32_t count,
+                    struct kvs_error *err)
 {
     uint32_t kept = 0;
     int rc = 0;
 
-    if (count > KVS_INDEX_COUNT_MAX || (count > 0 && p->conf.ordered == NULL)) {
+    if (count > KVS_INDEX_COUNT_MAX || (count > 0 && items->conf->ordered == NULL)) {
         return kvs_err(err, KVS_EINVAL, "too many indexes, or no ordered index plugin is loaded");
     }
-    for (uint32_t i = 0; i < p->secondary_count; i++) {
-        struct secondary *s = p->secondaries[i];
+    for (uint32_t i = 0; i < items->secondary_count; i++) {
+        struct secondary *s = items->secondaries[i];
         int wanted = 0;
 
         for (uint32_t k = 0; k < count; k++) {
             wanted |= defs[k].id == s->def.id;
         }
         if (wanted) {
-            p->secondaries[kept++] = s;
+            items->secondaries[kept++] = s;
         } else {
-            secondary_drop(p, s);
+            secondary_drop(items, s);
         }
     }
-    p->secondary_count = kept;
+    items->secondary_count = kept;
     for (uint32_t k = 0; k < count && rc == 0; k++) {
-        struct secondary *s = secondary_find(p, defs[k].id);
+        struct secondary *s = secondary_find(items, defs[k].id);
 
         if (s == NULL) {
-            rc = secondary_new(p, &defs[k], err);
+            rc = secondary_new(items, &defs[k], err);
         } else {
             s->def.is_unchecked = defs[k].is_unchecked;
         }
     }
-    partition_post(p);
+    items_post(items);
     return rc;
-}
-
-uint32_t partition_secondary_state(struct partition *p, uint32_t secondary_id)
-{
-    const struct secondary *s = secondary_find(p, secondary_id);
-
-    return s == NULL                                          ? BUILD_NONE
-           : s->state == BUILD_READY && !build_is_in_doubt(s) ? BUILD_READY
-                                                              : BUILD_RUNNING;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Secondary indexes and their builds, for the files of the engine; see partition_private.h. */
+ * Secondary indexes and their builds, for the files of the engine. */
 #ifndef STORAGE_SECONDARY_H
 #define STORAGE_SECONDARY_H
 
@@ -8,6 +8,7 @@
 
 struct entry;
 struct item;
+struct items;
 struct secondary;
 
 /* ---- secondary_keys.c ------------------------------------------------------------------------ */
@@ -33,12 +34,12 @@ struct misfit {
 
 const char *misfit_advice(enum misfit_cause cause);
 /* Why this index cannot hold a value of this version, or MISFIT_NONE. */
-enum misfit_cause secondary_misfit(struct partition *p, struct secondary *s, const struct item *it);
+enum misfit_cause secondary_misfit(struct items *items, struct secondary *s, const struct item *it);
 /* Says what is wrong and what to do. Returns NULL if out of memory. */
 const char *misfit_text(const struct misfit *m, struct kvs_arena *arena);
 
 struct key_visit {
-    struct partition *p;
+    struct items *items;
     secondary_key_fn *fn;
     void *arg;
     uint32_t skips_compound;
@@ -53,50 +54,51 @@ int secondary_keys_visit(const struct item *it, struct key_visit *v);
 /* The same for the key and value of an item, and the keys that were given with it. */
 int secondary_keys_of(struct kvs_slice key, struct kvs_slice given, struct kvs_slice value,
                       struct key_visit *v);
-int secondaries_each(struct partition *p, const struct item *it, secondary_key_fn *fn, void *arg);
+int secondaries_each(struct items *items, const struct item *it, secondary_key_fn *fn, void *arg);
 
 /* ---- secondary.c ----------------------------------------------------------------------------- */
 
 /* Adds the entries of a version to every index. A value that an index cannot hold is left out if
  * ret_misfit is NULL, and otherwise gives KVS_EINVAL. After that or KVS_ENOMEM, nothing has
  * changed. */
-int secondaries_add(struct partition *p, struct item *it, struct misfit *ret_misfit);
-void secondaries_remove(struct partition *p, struct item *it);
+int secondaries_add(struct items *items, struct item *it, struct misfit *ret_misfit);
+void secondaries_remove(struct items *items, struct item *it);
 /* The version has been copied to another place in memory. */
-void secondaries_move(struct partition *p, struct item *it, struct item *copy);
+void secondaries_move(struct items *items, struct item *it, struct item *copy);
 /* Appends the values to b, as ids of indexes and encoded keys. Returns KVS_EINVAL, with *ret_detail
  * in the arena, if an index does not exist, has a path, or cannot hold a value. */
-int explicit_encode(struct partition *p, const struct index_value *values, uint32_t count,
+int explicit_encode(struct items *items, const struct index_value *values, uint32_t count,
                     struct kvs_buf *b, struct kvs_arena *arena, const char **ret_detail);
-void secondaries_free(struct partition *p);
+void secondaries_free(struct items *items);
 /* Adds the entries of a version to one index. After KVS_ENOMEM, nothing has changed. */
-int secondary_add(struct partition *p, struct secondary *s, struct item *it);
-struct secondary *secondary_find(const struct partition *p, uint32_t id);
+int secondary_add(struct items *items, struct secondary *s, struct item *it);
+struct secondary *secondary_find(const struct items *items, uint32_t id);
 /* The entry for this key of the item with this name, or NULL. */
-struct entry *secondary_entry(struct partition *p, const struct secondary *s, struct kvs_slice name,
+struct entry *secondary_entry(struct items *items, const struct secondary *s, struct kvs_slice name,
                               struct kvs_slice encoded);
 /* Whether the index has an entry for this key of a version. */
-int secondary_finds(struct partition *p, const struct secondary *s, const struct item *it,
+int secondary_finds(struct items *items, const struct secondary *s, const struct item *it,
                     struct kvs_slice encoded);
 /* Whether this version has a certain value in the index. `prefix` is the value as encoded by
  * partition_position. */
-int secondary_has(struct partition *p, const struct item *it, struct secondary *s,
+int secondary_has(struct items *items, const struct item *it, struct secondary *s,
                   struct kvs_slice prefix);
 /* Whether this version has another entry in the index that comes before `entry` in a walk from
  * `begin`. That is the lower bound of the walk, or the upper one if it descends; ptr may be
  * NULL. */
-int secondary_has_earlier(struct partition *p, const struct item *it, struct secondary *s,
+int secondary_has_earlier(struct items *items, const struct item *it, struct secondary *s,
                           struct kvs_slice entry, struct kvs_slice begin, uint32_t descending);
+/* See partition_secondaries_set. */
+int secondaries_set(struct items *items, const struct secondary_def *defs, uint32_t count,
+                    struct kvs_error *err);
 /* Frees up to `max` entries of dropped indexes. Returns 0 if there are none. */
-int secondaries_shed(struct partition *p, uint32_t max);
-
-/* ---- build.c --------------------------------------------------------------------------------- */
+int secondaries_shed(struct items *items, uint32_t max);
 
 /* Whether the entries of this version belong in the index now. An index whose build has not started
  * yet gets them later. */
-int build_has(const struct partition *p, const struct secondary *s, const struct item *it);
+int build_has(const struct items *items, const struct secondary *s, const struct item *it);
 /* Aborts the build of an index that is being removed. */
-void build_forget(struct partition *p, const struct secondary *s);
+void build_forget(struct items *items, const struct secondary *s);
 /* J15: whether an unchecked index may have to be dropped, so that it must not answer queries. */
 int build_is_in_doubt(const struct secondary *s);
 

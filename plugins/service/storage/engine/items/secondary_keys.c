@@ -2,8 +2,8 @@
  *
  * The keys of an item in secondary indexes: those given with it, and those that paths find in its
  * JSON value; see secondary.h. Finding them allocates no memory. */
+#include "items/items.h"
 #include "kvs/hashing.h"
-#include "partition_private.h"
 #include "pointer.h"
 #include "redis_items.h"
 
@@ -100,7 +100,7 @@ static struct kvs_slice key_slice(const struct key *k)
 
 static int key_pass(struct search *s, struct kvs_slice encoded)
 {
-    s->visit->p->work++;
+    s->visit->items->work++;
     s->rc = s->visit->fn(s->visit->arg, s->index, encoded);
     return s->rc;
 }
@@ -280,9 +280,9 @@ static int given_visit(struct kvs_slice given, struct key_visit *v)
     int rc = 0;
 
     while (given.len > 0 && rc == 0 && index_key_take(&given, &id, &encoded) == 0) {
-        struct secondary *s = secondary_find(v->p, id);
+        struct secondary *s = secondary_find(v->items, id);
 
-        v->p->work++;
+        v->items->work++;
         if (s != NULL && s->def.type == SECONDARY_NUMBER) {
             encoded = secondary_number_renew(encoded, number);
         }
@@ -311,8 +311,8 @@ static int found_visit(struct kvs_slice value, struct key_visit *v)
     struct pointer_document d;
     int is_open = 0;
 
-    for (uint32_t i = 0; i < v->p->secondary_count; i++) {
-        struct search s = {.visit = v, .index = v->p->secondaries[i]};
+    for (uint32_t i = 0; i < v->items->secondary_count; i++) {
+        struct search s = {.visit = v, .index = v->items->secondaries[i]};
 
         if (!is_searched(v, &s.index->def) || (v->only != NULL && v->only != s.index)) {
             continue;
@@ -352,16 +352,17 @@ int secondary_keys_visit(const struct item *it, struct key_visit *v)
     char room[KVS_KEY_SIZE_MAX];
     struct item_parts parts;
 
-    if (v->p->secondary_count == 0 || (it->flags & ITEM_TOMBSTONE) != 0 || it->type == TYPE_NOTE) {
+    if (v->items->secondary_count == 0 || (it->flags & ITEM_TOMBSTONE) != 0 ||
+        it->type == TYPE_NOTE) {
         return 0;
     }
     item_parts(it, &parts, room);
     return secondary_keys_of(parts.key, parts.indexes, parts.value, v);
 }
 
-int secondaries_each(struct partition *p, const struct item *it, secondary_key_fn *fn, void *arg)
+int secondaries_each(struct items *items, const struct item *it, secondary_key_fn *fn, void *arg)
 {
-    return secondary_keys_visit(it, &(struct key_visit){.p = p, .fn = fn, .arg = arg});
+    return secondary_keys_visit(it, &(struct key_visit){.items = items, .fn = fn, .arg = arg});
 }
 
 static int key_ignore(void *arg, struct secondary *s, struct kvs_slice encoded)
@@ -372,9 +373,9 @@ static int key_ignore(void *arg, struct secondary *s, struct kvs_slice encoded)
     return 0;
 }
 
-enum misfit_cause secondary_misfit(struct partition *p, struct secondary *s, const struct item *it)
+enum misfit_cause secondary_misfit(struct items *items, struct secondary *s, const struct item *it)
 {
-    struct key_visit v = {.p = p, .fn = key_ignore, .only = s, .finds_misfit = 1};
+    struct key_visit v = {.items = items, .fn = key_ignore, .only = s, .finds_misfit = 1};
 
     (void)secondary_keys_visit(it, &v);
     return v.misfit.cause;

@@ -1,105 +1,105 @@
 /* SPDX-License-Identifier: MIT
  *
  * Makes, counts and frees the versions of items, and finds the one that a reader sees. */
-#include "partition_private.h"
+#include "items/items.h"
 
 /* Returns the number of a content type, or -1 if the item has to contain it. */
-static int type_intern(struct partition *p, struct kvs_slice type)
+static int type_intern(struct items *items, struct kvs_slice type)
 {
     char *copy;
 
-    for (uint32_t i = 0; i < p->type_count; i++) {
-        if (kvs_slice_eq(type, p->types[i])) {
+    for (uint32_t i = 0; i < items->type_count; i++) {
+        if (kvs_slice_eq(type, items->types[i])) {
             return (int)i;
         }
     }
-    copy = p->type_count == TYPE_MAX ? NULL : kvs_alloc(p->host, &storage_other, type.len);
+    copy = items->type_count == TYPE_MAX ? NULL : kvs_alloc(items->host, &storage_other, type.len);
     if (copy == NULL) {
         return -1;
     }
-    p->types[p->type_count] = kvs_slice(memcpy(copy, type.ptr, type.len), type.len);
-    return (int)p->type_count++;
+    items->types[items->type_count] = kvs_slice(memcpy(copy, type.ptr, type.len), type.len);
+    return (int)items->type_count++;
 }
 
-struct item *item_make(struct partition *p, const struct item_parts *parts)
+struct item *item_make(struct items *items, const struct item_parts *parts)
 {
-    int type = type_intern(p, parts->content_type);
+    int type = type_intern(items, parts->content_type);
     struct item *it;
 
-    if (p->slabs == NULL && p->item_count >= PACK_COUNT_MIN) {
-        p->slabs = slabs_new(p->host, &storage_items);
+    if (items->slabs == NULL && items->item_count >= PACK_COUNT_MIN) {
+        items->slabs = slabs_new(items->host, &storage_items);
     }
-    if (p->slabs != NULL && p->item_bytes >= WIDE_FROM) {
-        slabs_widen(p->slabs);
+    if (items->slabs != NULL && items->item_bytes >= WIDE_FROM) {
+        slabs_widen(items->slabs);
     }
-    it = item_new(p->host, p->slabs, &p->item_epochs, parts, type);
+    it = item_new(items->host, items->slabs, &items->item_epochs, parts, type);
     if (it != NULL) {
-        it->flags |= (uint8_t)(p->mark | p->copied);
-        p->item_bytes += item_size(it);
-        p->work += parts->value.len / WRITE_WORK_SIZE;
+        it->flags |= (uint8_t)(items->mark | items->copied);
+        items->item_bytes += item_size(it);
+        items->work += parts->value.len / WRITE_WORK_SIZE;
     }
     return it;
 }
 
-void item_discard(struct partition *p, struct item *it)
+void item_discard(struct items *items, struct item *it)
 {
     if (KVS_UNLIKELY(it->type == TYPE_NOTE)) {
-        event_note_freeing(p, it);
+        event_note_freeing(items, it);
     }
-    expiry_settle(p);
-    p->item_bytes -= item_size(it);
-    item_free(p->host, p->slabs, it);
+    expiry_settle(items);
+    items->item_bytes -= item_size(it);
+    item_free(items->host, items->slabs, it);
 }
 
-void item_drop(struct partition *p, struct item *it)
+void item_drop(struct items *items, struct item *it)
 {
-    secondaries_remove(p, it);
-    item_discard(p, it);
+    secondaries_remove(items, it);
+    item_discard(items, it);
 }
 
-void counters_add(struct partition *p, const struct item *it, int sign)
+void counters_add(struct items *items, const struct item *it, int sign)
 {
     uint64_t one = sign > 0 ? 1 : UINT64_MAX; /* UINT64_MAX acts as -1 */
 
     if ((it->flags & ITEM_TOMBSTONE) != 0) {
-        p->tombstones += one;
+        items->tombstones += one;
         return;
     }
     if (KVS_UNLIKELY(it->type == TYPE_NOTE)) {
-        event_note_counted(p, it, sign);
+        event_note_counted(items, it, sign);
         return;
     }
-    p->item_count += one;
+    items->item_count += one;
     if (it->type == TYPE_PART) {
-        p->part_count += one;
-        p->part_bytes += one * (item_key_bytes(it) + item_value_len(it));
-        p->part_live_bytes += one * item_size(it);
+        items->part_count += one;
+        items->part_bytes += one * (item_key_bytes(it) + item_value_len(it));
+        items->part_live_bytes += one * item_size(it);
     }
-    p->live_bytes += one * item_size(it);
-    p->key_bytes += one * item_key_bytes(it);
-    p->value_bytes += one * item_value_len(it);
+    items->live_bytes += one * item_size(it);
+    items->key_bytes += one * item_key_bytes(it);
+    items->value_bytes += one * item_value_len(it);
 }
 
-static struct item *version_at(const struct partition *p, struct item *newest, uint32_t read)
+static struct item *version_at(const struct items *items, struct item *newest, uint32_t read)
 {
     struct item *v = newest;
 
-    while (read == READ_COMMITTED && v != NULL && item_pending(p, v)) {
-        v = version_older(p, v);
+    while (read == READ_COMMITTED && v != NULL && item_pending(items, v)) {
+        v = version_older(items, v);
     }
     return v == NULL || (v->flags & ITEM_TOMBSTONE) != 0 ? NULL : v;
 }
 
-struct item *version_visible(const struct partition *p, struct item *newest, uint32_t read)
+struct item *version_visible(const struct items *items, struct item *newest, uint32_t read)
 {
-    struct item *v = version_at(p, newest, read);
+    struct item *v = version_at(items, newest, read);
 
     return v != NULL && v->type == TYPE_NOTE ? NULL : v;
 }
 
-struct item *version_stored(const struct partition *p, struct item *newest)
+struct item *version_stored(const struct items *items, struct item *newest)
 {
-    return version_at(p, newest, READ_COMMITTED);
+    return version_at(items, newest, READ_COMMITTED);
 }
 
 int item_expired(const struct item *it, uint64_t now_ms)
@@ -107,21 +107,21 @@ int item_expired(const struct item *it, uint64_t now_ms)
     return (it->flags & ITEM_EXPIRES) != 0 && item_expires_at(it) <= now_ms;
 }
 
-void version_parts(const struct partition *p, const struct item *it, struct item_parts *ret,
+void version_parts(const struct items *items, const struct item *it, struct item_parts *ret,
                    char room[KVS_KEY_SIZE_MAX])
 {
     item_parts(it, ret, room);
     if ((it->flags & ITEM_TYPE_INLINE) == 0) {
-        ret->content_type = p->types[it->type];
+        ret->content_type = items->types[it->type];
     }
 }
 
-struct record version_record(const struct partition *p, const struct item *it,
+struct record version_record(const struct items *items, const struct item *it,
                              char room[KVS_KEY_SIZE_MAX])
 {
     struct item_parts parts;
 
-    version_parts(p, it, &parts, room);
+    version_parts(items, it, &parts, room);
     return (struct record){.kind = RECORD_PUT,
                            .key = parts.key,
                            .partition_key = parts.partition_key,
@@ -131,26 +131,26 @@ struct record version_record(const struct partition *p, const struct item *it,
                            .expires_at_ms = parts.expires_at_ms};
 }
 
-void item_view_fill(const struct partition *p, const struct item *it, struct item_view *ret,
+void item_view_fill(const struct items *items, const struct item *it, struct item_view *ret,
                     char room[KVS_KEY_SIZE_MAX])
 {
     struct item_parts parts;
 
-    version_parts(p, it, &parts, room);
+    version_parts(items, it, &parts, room);
     ret->key = parts.key;
     ret->partition_key = parts.partition_key.len > 0 ? parts.partition_key : parts.key;
     ret->value = parts.value;
     ret->content_type = parts.content_type;
-    ret->version = item_version(p, it);
+    ret->version = item_version(items, it);
     ret->expires_at_ms = parts.expires_at_ms;
     ret->item = it;
     ret->indexes = NULL;
 }
 
-struct item *newest_version(const struct partition *p, struct kvs_slice key,
+struct item *newest_version(const struct items *items, struct kvs_slice key,
                             struct kvs_slice partition_key)
 {
     char room[NAME_SIZE_MAX];
 
-    return p->conf.index->get(p->index, name_make(key, partition_key, room));
+    return items->conf->index->get(items->index, name_make(key, partition_key, room));
 }

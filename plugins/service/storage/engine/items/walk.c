@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Walks through the items; see walk.h. */
-#include "partition_private.h"
+#include "items/items.h"
 
 struct scan {
     void (*fn)(void *arg, void *entry);
@@ -16,15 +16,15 @@ static int scan_visit(void *arg, void *entry)
     return 0;
 }
 
-uint64_t items_scan(const struct partition *p, uint64_t at, void (*fn)(void *arg, void *entry),
+uint64_t items_scan(const struct items *items, uint64_t at, void (*fn)(void *arg, void *entry),
                     void *arg)
 {
     struct scan s = {fn, arg};
 
-    if (items_have_scan(p)) {
-        return p->conf.index->scan(p->index, at, fn, arg);
+    if (items_have_scan(items)) {
+        return items->conf->index->scan(items->index, at, fn, arg);
     }
-    (void)p->conf.index->each(p->index, scan_visit, &s);
+    (void)items->conf->index->each(items->index, scan_visit, &s);
     return 0;
 }
 
@@ -49,16 +49,16 @@ int item_walk_reserve(struct item_walk *w)
     return 0;
 }
 
-static int step_ordered(const struct partition *p, struct item_walk *w, uint32_t max,
+static int step_ordered(const struct items *items, struct item_walk *w, uint32_t max,
                         walk_fn *visit, void *arg)
 {
-    const struct kvs_index_ops *ops = p->conf.index;
-    uint32_t size = w->prefetches ? prefetch_size(p) : 0;
+    const struct kvs_index_ops *ops = items->conf->index;
+    uint32_t size = w->prefetches ? prefetch_size(items) : 0;
     enum walk_next next = WALK_ON;
     const struct item *last = NULL;
     struct kvs_index_cursor at, ahead;
 
-    ops->seek(p->index, kvs_buf_slice(&w->name), KVS_INDEX_GT, &at);
+    ops->seek(items->index, kvs_buf_slice(&w->name), KVS_INDEX_GT, &at);
     ahead = at;
     for (uint32_t n = 0; n < max && at.entry != NULL && next == WALK_ON; n++) {
         if (w->prefetches && ahead.entry != NULL) {
@@ -95,11 +95,11 @@ static void visitor_call(void *visitor, void *entry)
     v->next = next > v->next ? next : v->next;
 }
 
-static int step_hashed(const struct partition *p, struct item_walk *w, uint32_t max,
+static int step_hashed(const struct items *items, struct item_walk *w, uint32_t max,
                        struct visitor *v)
 {
     for (uint32_t n = 0; n < max && v->next == WALK_ON; n++) {
-        uint64_t scan = items_scan(p, w->scan, visitor_call, v);
+        uint64_t scan = items_scan(items, w->scan, visitor_call, v);
 
         if (v->next == WALK_RETRY) {
             return 0;
@@ -112,11 +112,11 @@ static int step_hashed(const struct partition *p, struct item_walk *w, uint32_t 
     return 0;
 }
 
-int item_walk_step(const struct partition *p, struct item_walk *w, uint32_t max, walk_fn *visit,
+int item_walk_step(const struct items *items, struct item_walk *w, uint32_t max, walk_fn *visit,
                    void *arg)
 {
-    if (p->conf.index->seek != NULL) {
-        return step_ordered(p, w, max, visit, arg);
+    if (items->conf->index->seek != NULL) {
+        return step_ordered(items, w, max, visit, arg);
     }
-    return step_hashed(p, w, max, &(struct visitor){visit, arg, WALK_ON});
+    return step_hashed(items, w, max, &(struct visitor){visit, arg, WALK_ON});
 }

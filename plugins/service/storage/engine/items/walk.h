@@ -10,7 +10,7 @@
 #include "kvs/support.h"
 
 struct item;
-struct partition;
+struct items;
 
 struct item_walk {
     struct kvs_buf name; /* of the last item that it has visited in an ordered index */
@@ -36,7 +36,7 @@ int item_walk_reserve(struct item_walk *w);
 /* Visits at most `max` items of an ordered index, or calls scan() at most so often. The visitor must
  * not change the index. Returns 1 at the end, and 0 if there is more. After KVS_ENOMEM, the next
  * step starts from the beginning. */
-int item_walk_step(const struct partition *p, struct item_walk *w, uint32_t max, walk_fn *visit,
+int item_walk_step(const struct items *items, struct item_walk *w, uint32_t max, walk_fn *visit,
                    void *arg);
 
 #endif

@@ -1,35 +1,35 @@
 /* SPDX-License-Identifier: MIT
  *
  * Moves the end of what is durable, and the high watermark. */
-#include "partition_private.h"
+#include "log/log.h"
 
 /* Called when all records below `end` are in the journal. Commits them if there is only one
  * replica, otherwise completes writes with acks=leader. */
-void durable_to(struct partition *p, uint64_t end)
+void durable_to(struct log *log, uint64_t end)
 {
-    KVS_ASSERT(p->host, end <= sealed_end(p));
-    offsets_set_durable(p, end);
-    if (!p->conf.replicated) {
-        commit_to(p, end);
+    KVS_ASSERT(log->host, end <= sealed_end(log));
+    offsets_set_durable(log->items, end);
+    if (!log->conf->replicated) {
+        commit_to(log, end);
         return;
     }
-    waiters_durable(p);
-    p->conf.on_progress(p->conf.on_progress_arg);
+    waiters_durable(log);
+    log->conf->on_progress(log->conf->on_progress_arg);
 }
 
-void commit_to(struct partition *p, uint64_t hw)
+void commit_to(struct log *log, uint64_t hw)
 {
-    KVS_ASSERT(p->host, p->purged <= p->hw && hw <= p->leo);
-    hw = KVS_UNLIKELY(p->units != NULL) ? units_reach(p, hw) : hw; /* R19 */
-    if (p->hw < hw) {
-        event_committing(p, hw);
-        offsets_commit(p, hw);
-        KVS_DASSERT(p->host, "R19", !partition_within_unit(p, p->hw));
-        units_committed(p);
-        purge_soon(p);
-        seal_committed(p);
+    KVS_ASSERT(log->host, log->items->purged <= log->items->hw && hw <= log->items->leo);
+    hw = KVS_UNLIKELY(log->units != NULL) ? units_reach(log, hw) : hw; /* R19 */
+    if (log->items->hw < hw) {
+        event_committing(log, hw);
+        offsets_commit(log->items, hw);
+        KVS_DASSERT(log->host, "R19", !log_within_unit(log, log->items->hw));
+        units_committed(log);
+        purge_soon(log);
+        seal_committed(log);
     }
-    waiters_committed(p);
-    confirmations_commit(p);
-    lost_look(p);
+    waiters_committed(log);
+    confirmations_commit(log);
+    lost_look(log);
 }

@@ -9,7 +9,7 @@
  * A read waits as long as a write would, or until the leader has no witness or a lease again. If
  * nothing is committed in that time, further reads are refused at once, until the log moves again.
  * So a leader that is cut off does not fill its log, and clients soon look for another one. */
-#include "partition_private.h"
+#include "log/log.h"
 
 struct confirmation {
     STAILQ_ENTRY(confirmation) next;
@@ -19,52 +19,48 @@ struct confirmation {
     void *arg;
 };
 
-void partition_witnessed(struct partition *p, uint32_t is_witnessed)
+int log_may_confirm(const struct log *log)
 {
-    p->is_witnessed = is_witnessed;
-}
+    int is_stalled = log->items->hw < log->stalled_end && log->items->hw < log->items->leo;
 
-int partition_may_confirm(const struct partition *p)
-{
-    int is_stalled = p->hw < p->stalled_end && p->hw < p->leo;
-
-    return p->conf.replicated && partition_knows_committed(p) && p->is_witnessed && !is_stalled &&
-           !p->refuse_all && !p->closing && p->failed == 0 && !p->conf.limits.is_frozen;
+    return log->conf->replicated && log_knows_committed(log) && log->is_witnessed && !is_stalled &&
+           !log->refuse_all && !log->closing && log->failed == 0 && !log->conf->limits.is_frozen;
 }
 
 /* Makes sure that the log has a record which no follower has. */
-static int news_write(struct partition *p)
+static int news_write(struct log *log)
 {
-    int rc = skip_told(p);
+    int rc = skip_told(log);
 
-    return rc == 0 && sealed_end(p) == p->leo ? append_noop(p) : rc;
+    return rc == 0 && sealed_end(log) == log->items->leo ? append_noop(log) : rc;
 }
 
-void confirmations_resume(struct partition *p)
+void confirmations_resume(struct log *log)
 {
-    if (!STAILQ_EMPTY(&p->confirmations) && partition_may_confirm(p)) {
-        (void)news_write(p); /* otherwise they expire */
+    if (!STAILQ_EMPTY(&log->confirmations) && log_may_confirm(log)) {
+        (void)news_write(log); /* otherwise they expire */
     }
 }
 
-int partition_confirm(struct partition *p, void (*done)(void *arg, int rc), void *arg)
+int log_confirm(struct log *log, void (*done)(void *arg, int rc), void *arg)
 {
     struct confirmation *c;
     int rc;
 
-    KVS_ASSERT(p->host, partition_may_confirm(p));
-    rc = p->is_occupied ? 0 : news_write(p);
-    c = rc != 0 ? NULL : kvs_alloc(p->host, &storage_other, sizeof *c);
+    KVS_ASSERT(log->host, log_may_confirm(log));
+    rc = log->is_occupied ? 0 : news_write(log);
+    c = rc != 0 ? NULL : kvs_alloc(log->host, &storage_other, sizeof *c);
     if (c == NULL) {
         return KVS_ENOMEM;
     }
-    *c = (struct confirmation){.offset = p->is_occupied ? p->occupied_from : p->leo - 1,
-                               .since_ns = kvs_mono_ns(p->host),
-                               .done = done,
-                               .arg = arg};
-    KVS_DASSERT(p->host, "R14", c->offset >= p->served);
-    STAILQ_INSERT_TAIL(&p->confirmations, c, next);
-    batch_hurry(p);
+    *c =
+        (struct confirmation){.offset = log->is_occupied ? log->occupied_from : log->items->leo - 1,
+                              .since_ns = kvs_mono_ns(log->host),
+                              .done = done,
+                              .arg = arg};
+    KVS_DASSERT(log->host, "R14", c->offset >= log->served);
+    STAILQ_INSERT_TAIL(&log->confirmations, c, next);
+    batch_hurry(log);
     return 0;
 }
 
@@ -78,56 +74,57 @@ static void on_batch_confirmed(void *arg, int rc)
     wb->cb(wb, rc != 0 && wb->replayed ? KVS_ENOTLEADER : rc);
 }
 
-int confirm_batch(struct partition *p, struct write_batch *wb)
+int confirm_batch(struct log *log, struct write_batch *wb)
 {
-    if (partition_may_read(p, READ_COMMITTED)) {
+    if (log_may_read(log, READ_COMMITTED)) {
         wb->cb(wb, 0);
         return 0;
     }
-    return partition_may_confirm(p) ? partition_confirm(p, on_batch_confirmed, wb) : KVS_ENOTLEADER;
+    return log_may_confirm(log) ? log_confirm(log, on_batch_confirmed, wb) : KVS_ENOTLEADER;
 }
 
 /* ---- the end --------------------------------------------------------------------------------- */
 
-static void end_oldest(struct partition *p, int rc)
+static void end_oldest(struct log *log, int rc)
 {
-    struct confirmation *oldest = STAILQ_FIRST(&p->confirmations), c = *oldest;
+    struct confirmation *oldest = STAILQ_FIRST(&log->confirmations), c = *oldest;
 
-    STAILQ_REMOVE_HEAD(&p->confirmations, next);
-    kvs_free(p->host, &storage_other, oldest, sizeof *oldest);
+    STAILQ_REMOVE_HEAD(&log->confirmations, next);
+    kvs_free(log->host, &storage_other, oldest, sizeof *oldest);
     c.done(c.arg, rc);
 }
 
-void confirmations_commit(struct partition *p)
+void confirmations_commit(struct log *log)
 {
-    while (!STAILQ_EMPTY(&p->confirmations) && STAILQ_FIRST(&p->confirmations)->offset < p->hw) {
-        KVS_ASSERT(p->host, p->role == PARTITION_LEADER);
-        end_oldest(p, 0);
+    while (!STAILQ_EMPTY(&log->confirmations) &&
+           STAILQ_FIRST(&log->confirmations)->offset < log->items->hw) {
+        KVS_ASSERT(log->host, log->role == PARTITION_LEADER);
+        end_oldest(log, 0);
     }
 }
 
-void confirmations_expire(struct partition *p, uint64_t now_ns)
+void confirmations_expire(struct log *log, uint64_t now_ns)
 {
-    while (!STAILQ_EMPTY(&p->confirmations)) {
-        const struct confirmation *c = STAILQ_FIRST(&p->confirmations);
+    while (!STAILQ_EMPTY(&log->confirmations)) {
+        const struct confirmation *c = STAILQ_FIRST(&log->confirmations);
 
-        if (partition_may_read(p, READ_COMMITTED)) {
-            end_oldest(p, 0);
-        } else if (!p->is_witnessed) {
-            end_oldest(p, KVS_EUNREACHABLE);
+        if (log_may_read(log, READ_COMMITTED)) {
+            end_oldest(log, 0);
+        } else if (!log->is_witnessed) {
+            end_oldest(log, KVS_EUNREACHABLE);
         } else if (c->since_ns + WRITE_WAIT_MS * UINT64_C(1000000) < now_ns) {
-            p->stalled_end = c->offset + 1;
-            end_oldest(p, KVS_EUNREACHABLE);
+            log->stalled_end = c->offset + 1;
+            end_oldest(log, KVS_EUNREACHABLE);
         } else {
             return;
         }
     }
 }
 
-void confirmations_fail(struct partition *p)
+void confirmations_fail(struct log *log)
 {
-    p->stalled_end = 0;
-    while (!STAILQ_EMPTY(&p->confirmations)) {
-        end_oldest(p, KVS_EUNREACHABLE);
+    log->stalled_end = 0;
+    while (!STAILQ_EMPTY(&log->confirmations)) {
+        end_oldest(log, KVS_EUNREACHABLE);
     }
 }

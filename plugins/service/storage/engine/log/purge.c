@@ -11,17 +11,17 @@
  * Records are purged in the order of the log; until then the pending ring refers to them. Each
  * record passes through here exactly once, so this is also where requests that wait for a change
  * are notified. */
-#include "partition_private.h"
+#include "log/log.h"
 
 #define PURGE_WORK 512u /* default for the work in one round */
 #define LOOK_AHEAD 7u   /* records; their versions have left the cache during the commit */
 
-static void purge_one(struct partition *p)
+static void purge_one(struct log *log)
 {
-    const struct pending e = offsets_purge_next(p);
+    const struct pending e = offsets_purge_next(log->items);
 
-    if (p->purged + LOOK_AHEAD < p->hw) {
-        const struct pending *ahead = pending_at(p, p->purged + LOOK_AHEAD);
+    if (log->items->purged + LOOK_AHEAD < log->items->hw) {
+        const struct pending *ahead = pending_at(log->items, log->items->purged + LOOK_AHEAD);
 
         __builtin_prefetch(ahead->item);
         if (ahead->previous != NULL) {
@@ -29,54 +29,55 @@ static void purge_one(struct partition *p)
             slabs_prefetch(ahead->previous);
         }
     }
-    event_purging(p, &e);
-    version_purge(p, &e);
+    event_purging(log, &e);
+    version_purge(log->items, &e);
 }
 
-void purge_all(struct partition *p)
+void purge_all(struct log *log)
 {
-    while (p->purged < p->hw) {
-        purge_one(p);
+    while (log->items->purged < log->items->hw) {
+        purge_one(log);
     }
 }
 
 /* Changes if a purge frees more than superseded versions: all of these only fall then. */
-static uint64_t others_of(const struct partition *p)
+static uint64_t others_of(const struct log *log)
 {
-    return p->tombstones + p->entry_bytes + p->answer_bytes + p->reply_bytes;
+    return log->items->tombstones + log->items->entry_bytes + log->items->posting.answer_bytes +
+           log->items->posting.reply_bytes;
 }
 
 /* Purges a partition and returns what is left of `work`. */
-static uint64_t purge_some(struct partition *p, uint64_t work)
+static uint64_t purge_some(struct log *log, uint64_t work)
 {
-    uint64_t end = p->work + work + p->written, item_bytes = p->item_bytes;
-    uint64_t others = others_of(p);
+    uint64_t end = log->items->work + work + log->written, item_bytes = log->items->item_bytes;
+    uint64_t others = others_of(log);
 
-    while (p->purged < p->hw && p->work < end) {
-        purge_one(p);
+    while (log->items->purged < log->items->hw && log->items->work < end) {
+        purge_one(log);
     }
-    p->written = 0;
-    if (others_of(p) == others) {
-        post_freed(p, item_bytes);
+    log->written = 0;
+    if (others_of(log) == others) {
+        post_freed(log->items, item_bytes);
     } else {
-        partition_post(p);
+        items_post(log->items);
     }
-    return p->work < end ? end - p->work : 0;
+    return log->items->work < end ? end - log->items->work : 0;
 }
 
 static void on_purge(struct kvs_task *task)
 {
     struct purger *u = KVS_CONTAINER_OF(task, struct purger, task);
-    struct partition **at = &u->first, *p;
+    struct log **at = &u->first, *log;
     uint64_t work = u->work_max != 0 ? u->work_max : PURGE_WORK;
 
-    while ((p = *at) != NULL) {
-        work = purge_some(p, work);
-        if (p->purged == p->hw) {
-            p->purging = 0;
-            *at = p->purge_next;
+    while ((log = *at) != NULL) {
+        work = purge_some(log, work);
+        if (log->items->purged == log->items->hw) {
+            log->purging = 0;
+            *at = log->purge_next;
         } else {
-            at = &p->purge_next;
+            at = &log->purge_next;
         }
     }
     u->armed = u->first != NULL;
@@ -87,33 +88,33 @@ static void on_purge(struct kvs_task *task)
     }
 }
 
-void purge_soon(struct partition *p)
+void purge_soon(struct log *log)
 {
-    struct purger *u = p->conf.purger;
+    struct purger *u = log->conf->purger;
 
-    if (p->purging || p->closing || p->is_occupied) {
+    if (log->purging || log->closing || log->is_occupied) {
         return;
     }
-    p->purging = 1;
-    p->written = 0;
-    p->purge_next = u->first;
-    u->first = p;
+    log->purging = 1;
+    log->written = 0;
+    log->purge_next = u->first;
+    u->first = log;
     if (!u->armed) {
         u->armed = 1;
         u->task.run = on_purge;
-        p->host->defer(p->host->ctx, &u->task);
+        log->host->defer(log->host->ctx, &u->task);
     }
 }
 
-void purge_end(struct partition *p)
+void purge_end(struct log *log)
 {
-    struct partition **at;
+    struct log **at;
 
-    if (!p->purging) {
+    if (!log->purging) {
         return;
     }
-    for (at = &p->conf.purger->first; *at != p; at = &(*at)->purge_next) {
+    for (at = &log->conf->purger->first; *at != log; at = &(*at)->purge_next) {
     }
-    *at = p->purge_next;
-    p->purging = 0;
+    *at = log->purge_next;
+    log->purging = 0;
 }

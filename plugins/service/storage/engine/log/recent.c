@@ -2,85 +2,85 @@
  *
  * Recent batches stay in memory for followers, and for clients that follow changes. Older ones are
  * read from the journal. */
-#include "partition_private.h"
+#include "log/log.h"
 
-void cache_remove(struct partition *p, struct batch *b)
+void cache_remove(struct log *log, struct batch *b)
 {
     if (!b->cached) {
         return;
     }
-    *(b->newer != NULL ? &b->newer->older : &p->cache_newest) = b->older;
-    *(b->older != NULL ? &b->older->newer : &p->cache_oldest) = b->newer;
-    p->cache_read = p->cache_read == b ? NULL : p->cache_read;
+    *(b->newer != NULL ? &b->newer->older : &log->cache_newest) = b->older;
+    *(b->older != NULL ? &b->older->newer : &log->cache_oldest) = b->newer;
+    log->cache_read = log->cache_read == b ? NULL : log->cache_read;
     b->newer = b->older = NULL;
     b->cached = 0;
-    p->cache_bytes -= b->buf.len;
-    p->cache_memory -= sizeof *b + b->buf.cap;
+    log->cache_bytes -= b->buf.len;
+    log->cache_memory -= sizeof *b + b->buf.cap;
 }
 
-void cache_cut(struct partition *p, uint64_t offset)
+void cache_cut(struct log *log, uint64_t offset)
 {
-    while (p->cache_newest != NULL &&
-           p->cache_newest->append.base_offset + p->cache_newest->append.count > offset) {
-        struct batch *b = p->cache_newest;
+    while (log->cache_newest != NULL &&
+           log->cache_newest->append.base_offset + log->cache_newest->append.count > offset) {
+        struct batch *b = log->cache_newest;
 
-        cache_remove(p, b);
+        cache_remove(log, b);
         batch_release(b);
     }
 }
 
-static void cache_drop_oldest(struct partition *p)
+static void cache_drop_oldest(struct log *log)
 {
-    struct batch *b = p->cache_oldest;
+    struct batch *b = log->cache_oldest;
 
-    cache_remove(p, b);
+    cache_remove(log, b);
     batch_release(b);
 }
 
 /* Frees the oldest batches that end before `end`, until the others fit into keep_bytes. */
-static void cache_trim(struct partition *p, uint64_t keep_bytes, uint64_t end)
+static void cache_trim(struct log *log, uint64_t keep_bytes, uint64_t end)
 {
-    while (p->cache_memory > keep_bytes && !p->cache_oldest->in_flight &&
-           p->cache_oldest->append.base_offset + p->cache_oldest->append.count <= end) {
-        cache_drop_oldest(p);
+    while (log->cache_memory > keep_bytes && !log->cache_oldest->in_flight &&
+           log->cache_oldest->append.base_offset + log->cache_oldest->append.count <= end) {
+        cache_drop_oldest(log);
     }
 }
 
-void cache_add(struct partition *p, struct batch *b)
+void cache_add(struct log *log, struct batch *b)
 {
-    if (p->cache_share != 0) {
-        cache_trim(p, 2 * p->cache_share, p->hw);
+    if (log->cache_share != 0) {
+        cache_trim(log, 2 * log->cache_share, log->items->hw);
     }
     b->newer = NULL;
-    b->older = p->cache_newest;
-    *(b->older != NULL ? &b->older->newer : &p->cache_oldest) = b;
-    p->cache_newest = b;
+    b->older = log->cache_newest;
+    *(b->older != NULL ? &b->older->newer : &log->cache_oldest) = b;
+    log->cache_newest = b;
     b->cached = 1;
-    p->cache_bytes += b->buf.len;
-    p->cache_memory += sizeof *b + b->buf.cap;
-    while (p->cache_oldest != NULL && p->cache_bytes > p->conf.cache_bytes &&
-           !p->cache_oldest->in_flight) {
-        cache_drop_oldest(p);
+    log->cache_bytes += b->buf.len;
+    log->cache_memory += sizeof *b + b->buf.cap;
+    while (log->cache_oldest != NULL && log->cache_bytes > log->conf->cache_bytes &&
+           !log->cache_oldest->in_flight) {
+        cache_drop_oldest(log);
     }
 }
 
-void partition_trim_recent(struct partition *p, uint64_t keep_bytes)
+void log_trim_recent(struct log *log, uint64_t keep_bytes)
 {
-    p->cache_share = keep_bytes;
-    cache_trim(p, keep_bytes, p->slim_leo < p->hw ? p->slim_leo : p->hw);
+    log->cache_share = keep_bytes;
+    cache_trim(log, keep_bytes, log->slim_leo < log->items->hw ? log->slim_leo : log->items->hw);
 }
 
 /* Finds the batch that contains `from`. There may be thousands of batches, so the search begins at
  * the nearer end. */
-const struct batch *cache_find(const struct partition *p, uint64_t from)
+const struct batch *cache_find(const struct log *log, uint64_t from)
 {
-    const struct batch *old = p->cache_oldest, *at = p->cache_newest;
+    const struct batch *old = log->cache_oldest, *at = log->cache_newest;
 
     if (old == NULL || from < old->append.base_offset) {
         return NULL;
     }
-    if (p->cache_read != NULL && p->cache_read->append.base_offset <= from) {
-        old = p->cache_read;
+    if (log->cache_read != NULL && log->cache_read->append.base_offset <= from) {
+        old = log->cache_read;
     }
     if (from - old->append.base_offset < (at->append.base_offset - old->append.base_offset) / 2) {
         while (old->append.base_offset + old->append.count <= from) {
@@ -94,16 +94,16 @@ const struct batch *cache_find(const struct partition *p, uint64_t from)
     return at;
 }
 
-int partition_fetch(struct partition *p, uint64_t from, uint64_t max_bytes, struct kvs_buf *b)
+int log_fetch(struct log *log, uint64_t from, uint64_t max_bytes, struct kvs_buf *b)
 {
-    const struct batch *at = p->cache_newest;
-    uint64_t end = partition_sealed(p);
+    const struct batch *at = log->cache_newest;
+    uint64_t end = log_fetchable_end(log);
     size_t begun = b->len;
 
     if (at == NULL || from >= at->append.base_offset + at->append.count) {
-        return from >= partition_leo(p) || p->open != NULL || at != NULL ? 0 : KVS_ENOTFOUND;
+        return from >= log_end(log) || log->open != NULL || at != NULL ? 0 : KVS_ENOTFOUND;
     }
-    at = cache_find(p, from);
+    at = cache_find(log, from);
     if (at == NULL) {
         return KVS_ENOTFOUND;
     }
@@ -111,9 +111,9 @@ int partition_fetch(struct partition *p, uint64_t from, uint64_t max_bytes, stru
            (b->len == begun || b->len - begun + at->buf.len <= max_bytes);
          at = at->newer) {
         kvs_buf_append(b, at->buf.ptr, at->buf.len);
-        p->served = at->append.base_offset + at->append.count > p->served
-                        ? at->append.base_offset + at->append.count
-                        : p->served;
+        log->served = at->append.base_offset + at->append.count > log->served
+                          ? at->append.base_offset + at->append.count
+                          : log->served;
         if (at->is_continued) {
             break; /* however well it is compressed, it is enough work for one round */
         }

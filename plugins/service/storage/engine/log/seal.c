@@ -7,7 +7,7 @@
  * A follower acknowledges the last batches and requests the next ones in a single call. A batch
  * that is sealed before that call would not arrive earlier, but would cost every replica another
  * fdatasync. */
-#include "partition_private.h"
+#include "log/log.h"
 
 #define WAIT_MS 2u /* maximum delay, for example if a follower does not respond */
 
@@ -74,9 +74,9 @@ void sealer_init(struct sealer *g, const struct kvs_host *host, uint32_t loop, s
     all->of[loop] = g;
 }
 
-void seal_now(struct partition *p)
+void seal_now(struct log *log)
 {
-    struct sealer *g = p->conf.sealer;
+    struct sealer *g = log->conf->sealer;
 
     if (g != NULL && g->waiting != NULL) {
         group_give_up(g);
@@ -97,41 +97,42 @@ static int wait_begin(struct sealer *g)
     return 1;
 }
 
-void seal_soon(struct partition *p)
+void seal_soon(struct log *log)
 {
-    struct sealer *g = p->conf.sealer;
+    struct sealer *g = log->conf->sealer;
 
     if (g == NULL || (g->waiting == NULL && !wait_begin(g))) {
-        p->host->defer(p->host->ctx, &p->seal_task);
+        log->host->defer(log->host->ctx, &log->seal_task);
         return;
     }
-    p->seal_task.next = g->waiting;
-    g->waiting = &p->seal_task;
+    log->seal_task.next = g->waiting;
+    g->waiting = &log->seal_task;
 }
 
-void seal_begun(struct partition *p)
+void seal_begun(struct log *log)
 {
-    struct sealer *g = p->conf.sealer;
+    struct sealer *g = log->conf->sealer;
 
-    if (g == NULL || !p->conf.replicated) {
+    if (g == NULL || !log->conf->replicated) {
         return;
     }
     if ((atomic_fetch_or(&g->all->under_way, BIT(g)) & BIT(g)) == 0) {
         g->group++;
         g->under_way = 0;
     }
-    g->under_way += p->gathered != g->group;
-    p->gathered = g->group;
+    g->under_way += log->gathered != g->group;
+    log->gathered = g->group;
 }
 
-void seal_committed(struct partition *p)
+void seal_committed(struct log *log)
 {
-    struct sealer *g = p->conf.sealer;
+    struct sealer *g = log->conf->sealer;
 
-    if (g == NULL || g->under_way == 0 || p->gathered != g->group || p->hw < sealed_end(p)) {
+    if (g == NULL || g->under_way == 0 || log->gathered != g->group ||
+        log->items->hw < sealed_end(log)) {
         return;
     }
-    p->gathered = 0;
+    log->gathered = 0;
     if (--g->under_way == 0 && atomic_fetch_and(&g->all->under_way, ~BIT(g)) == BIT(g)) {
         group_end(g);
     }

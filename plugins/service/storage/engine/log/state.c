@@ -3,113 +3,109 @@
  * What the role and the offsets of a replica allow it to do. */
 #include <stdatomic.h>
 
-#include "partition_private.h"
+#include "log/log.h"
 
-int partition_knows_committed(const struct partition *p)
+int log_knows_committed(const struct log *log)
 {
-    return p->role == PARTITION_LEADER && p->hw >= p->epoch_start && !p->is_on_probation;
+    return log->role == PARTITION_LEADER && log->items->hw >= log->epoch_start &&
+           !log->is_on_probation;
 }
 
-int partition_is_frozen(const struct partition *p)
+int log_is_frozen(const struct log *log)
 {
-    return p->conf.limits.is_frozen != 0;
+    return log->conf->limits.is_frozen != 0;
 }
 
-int partition_may_read(const struct partition *p, uint32_t read)
+int log_may_read(const struct log *log, uint32_t read)
 {
-    if (partition_is_frozen(p)) {
+    if (log_is_frozen(log)) {
         return 0;
     }
-    if (!p->conf.replicated) {
+    if (!log->conf->replicated) {
         return 1;
     }
     if (read == READ_UNCOMMITTED) {
-        return p->role == PARTITION_LEADER;
+        return log->role == PARTITION_LEADER;
     }
-    return partition_knows_committed(p) &&
-           (p->conf.lease == NULL || p->conf.lease(p->conf.on_progress_arg));
+    return log_knows_committed(log) &&
+           (log->conf->lease == NULL || log->conf->lease(log->conf->on_progress_arg));
 }
 
-int partition_too_few(const struct partition *p)
+int log_has_too_few(const struct log *log)
 {
-    return p->role == PARTITION_LEADER && p->refuse_all && !partition_knows_committed(p);
+    return log->role == PARTITION_LEADER && log->refuse_all && !log_knows_committed(log);
 }
 
-int is_new_leader(const struct partition *p)
+int is_new_leader(const struct log *log)
 {
-    return p->conf.replicated && p->role == PARTITION_LEADER && p->hw <= p->epoch_start;
+    return log->conf->replicated && log->role == PARTITION_LEADER &&
+           log->items->hw <= log->epoch_start;
 }
 
-int may_lack_renewals(const struct partition *p)
+int may_lack_renewals(const struct log *log)
 {
-    return is_new_leader(p) && !p->are_all_compared;
+    return is_new_leader(log) && !log->are_all_compared;
 }
 
-int cannot_decide_expiry(const struct partition *p)
+int cannot_decide_expiry(const struct log *log)
 {
-    return may_lack_renewals(p) && p->hw == p->leo;
+    return may_lack_renewals(log) && log->items->hw == log->items->leo;
 }
 
-int write_is_possible(const struct partition *p)
+int write_is_possible(const struct log *log)
 {
-    if (p->closing) {
+    if (log->closing) {
         return KVS_ECANCELED;
     }
-    if (p->failed != 0) {
-        return p->failed;
+    if (log->failed != 0) {
+        return log->failed;
     }
-    return takes_writes(p) ? 0 : KVS_ENOTLEADER;
+    return takes_writes(log) ? 0 : KVS_ENOTLEADER;
 }
 
-uint64_t partition_leo(const struct partition *p)
+uint64_t log_end(const struct log *log)
 {
-    return p->is_occupied ? p->occupied_from : p->leo;
+    return log->is_occupied ? log->occupied_from : log->items->leo;
 }
 
-uint64_t sealed_end(const struct partition *p)
+uint64_t sealed_end(const struct log *log)
 {
-    return p->open != NULL ? p->open->append.base_offset : partition_leo(p);
+    return log->open != NULL ? log->open->append.base_offset : log_end(log);
 }
 
 /* If the disk was full recently, for any partition, followers get only what this disk has stored.
  * It may refuse the next append, and a replica must not lead if its followers have records that it
  * lacks. */
-uint64_t partition_sealed(const struct partition *p)
+uint64_t log_fetchable_end(const struct log *log)
 {
-    uint64_t end = sealed_end(p);
-    int was_full = p->full_until_ns != 0 ||
-                   (p->conf.full_at_ns != NULL &&
-                    atomic_load_explicit(p->conf.full_at_ns, memory_order_relaxed) != 0);
+    uint64_t end = sealed_end(log);
+    int was_full = log->full_until_ns != 0 ||
+                   (log->conf->full_at_ns != NULL &&
+                    atomic_load_explicit(log->conf->full_at_ns, memory_order_relaxed) != 0);
 
-    return was_full && p->durable < end ? p->durable : end;
+    return was_full && log->items->durable < end ? log->items->durable : end;
 }
 
-int partition_busy(const struct partition *p)
+int log_is_busy(const struct log *log)
 {
-    return p->appends_under_way > 0 || p->truncating || p->cut.is_under_way;
+    return log->appends_under_way > 0 || log->truncating || log->cut.is_under_way;
 }
 
-int partition_readable(const struct partition *p)
+int log_is_readable(const struct log *log)
 {
-    return p->durable >= p->recover_end;
+    return log->items->durable >= log->recover_end;
 }
 
-void close_check(struct partition *p)
+void log_occupy(struct log *log)
 {
-    void (*done)(void *arg) = p->close_done;
-
-    if (done != NULL && p->appends_under_way == 0 && p->open == NULL && p->snapshot == NULL &&
-        !p->seal_armed && !p->truncating && !p->cut.is_under_way && !p->turns.is_posted) {
-        p->close_done = NULL;
-        waiters_end(p, KVS_ECANCELED);
-        done(p->close_arg);
-    }
+    KVS_ASSERT(log->host, !log->is_occupied && log->open == NULL);
+    log->is_occupied = 1;
+    log->occupied_from = log->items->leo;
+    purge_end(log);
 }
 
-void log_occupy(struct partition *p)
+void log_vacate(struct log *log)
 {
-    KVS_ASSERT(p->host, !p->is_occupied && p->open == NULL);
-    p->is_occupied = 1;
-    p->occupied_from = p->leo;
-    purge_end(p);
+    KVS_ASSERT(log->host, log->is_occupied);
+    log->is_occupied = 0;
 }

@@ -1,54 +1,55 @@
 /* SPDX-License-Identifier: MIT
  *
  * Removes records from the end of the log. */
-#include "partition_private.h"
+#include "log/log.h"
 
-void roll_back(struct partition *p, uint64_t offset)
+void roll_back(struct log *log, uint64_t offset)
 {
-    event_undoing(p, offset);
-    units_truncate(p, offset);
-    p->rollback_count += p->leo > offset;
-    while (p->leo > offset && p->leo > p->hw) {
-        const struct pending record = offsets_pop(p);
+    event_undoing(log, offset);
+    units_truncate(log, offset);
+    log->rollback_count += log->items->leo > offset;
+    while (log->items->leo > offset && log->items->leo > log->items->hw) {
+        const struct pending record = offsets_pop(log->items);
 
         if (record.answer != NULL) {
-            event_answer_undone(p, record.answer);
+            event_answer_undone(log, record.answer);
         } else if (record.item != NULL) {
-            version_undo(p, &record);
+            version_undo(log->items, &record);
         }
     }
-    if (p->leo > offset) {
+    if (log->items->leo > offset) {
         /* Replay committed the rest, which a snapshot may have. It stays, and is replayed again. */
-        offsets_reset(p, offset);
+        offsets_reset(log->items, offset);
     }
-    partition_post(p);
+    items_post(log->items);
 }
 
-void open_undo(struct partition *p)
+void open_undo(struct log *log)
 {
-    struct batch *b = p->open;
+    struct batch *b = log->open;
 
     if (b != NULL) {
-        p->open = NULL;
-        roll_back(p, b->append.base_offset);
+        log->open = NULL;
+        roll_back(log, b->append.base_offset);
         batch_release(b);
     }
 }
 
-void log_truncate(struct partition *p, uint64_t offset)
+void log_truncate(struct log *log, uint64_t offset)
 {
     /* Records that a snapshot has are committed before the journal takes them; see roll_back. */
-    KVS_DASSERT(p->host, "R10",
-                offset >= p->hw || offset < p->recover_end || offset < p->superseded_end);
-    open_undo(p);
-    for (struct batch *b = p->flight; b != NULL; b = b->next) {
+    KVS_DASSERT(log->host, "R10",
+                offset >= log->items->hw || offset < log->recover_end ||
+                    offset < log->superseded_end);
+    open_undo(log);
+    for (struct batch *b = log->flight; b != NULL; b = b->next) {
         if (b->append.base_offset >= offset) {
             b->undone = 1;
-            cache_remove(p, b);
+            cache_remove(log, b);
         }
     }
-    roll_back(p, offset);
-    epochs_truncate(p, offset);
-    cache_cut(p, offset);
-    offsets_set_durable(p, offset < p->durable ? offset : p->durable);
+    roll_back(log, offset);
+    epochs_truncate(log, offset);
+    cache_cut(log, offset);
+    offsets_set_durable(log->items, offset < log->items->durable ? offset : log->items->durable);
 }

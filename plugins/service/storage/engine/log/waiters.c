@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: MIT
  *
  * The writes that wait until their records are durable or committed. */
-#include "partition_private.h"
+#include "log/log.h"
 
-int wait_or_answer(struct partition *p, struct write_batch *wb)
+int wait_or_answer(struct log *log, struct write_batch *wb)
 {
     /* Whether nothing remains to be committed or stored. Then nothing would call wb->cb later. */
-    int settled = p->hw == p->leo || (p->conf.replicated && wb->acks == 1 && p->durable == p->leo);
+    int settled = log->items->hw == log->items->leo || (log->conf->replicated && wb->acks == 1 &&
+                                                        log->items->durable == log->items->leo);
 
     if (settled) {
-        int rc = confirm_batch(p, wb);
+        int rc = confirm_batch(log, wb);
 
         if (rc == 0 || !wb->replayed) {
             return rc;
@@ -23,20 +24,20 @@ int wait_or_answer(struct partition *p, struct write_batch *wb)
         wb->cb(wb, 0);
         return 0;
     }
-    KVS_ASSERT(p->host, p->role == PARTITION_LEADER && p->hw < p->leo);
-    KVS_ASSERT(p->host, wb->acks != 2 || !p->refuse_all); /* R2 */
-    batch_hurry(p);
-    wb->last_offset = p->leo - 1;
-    wb->epoch = p->conf.leader_epoch;
-    wb->since_ns = kvs_mono_ns(p->host);
+    KVS_ASSERT(log->host, log->role == PARTITION_LEADER && log->items->hw < log->items->leo);
+    KVS_ASSERT(log->host, wb->acks != 2 || !log->refuse_all); /* R2 */
+    batch_hurry(log);
+    wb->last_offset = log->items->leo - 1;
+    wb->epoch = log->conf->leader_epoch;
+    wb->since_ns = kvs_mono_ns(log->host);
     wb->next = NULL;
-    if (p->conf.replicated && wb->acks == 1) {
-        *p->durable_tail = wb;
-        p->durable_tail = &wb->next;
-        seal_now(p);
+    if (log->conf->replicated && wb->acks == 1) {
+        *log->durable_tail = wb;
+        log->durable_tail = &wb->next;
+        seal_now(log);
     } else {
-        *p->waiters_tail = wb;
-        p->waiters_tail = &wb->next;
+        *log->waiters_tail = wb;
+        log->waiters_tail = &wb->next;
     }
     return 0;
 }
@@ -44,17 +45,17 @@ int wait_or_answer(struct partition *p, struct write_batch *wb)
 /* Completes a write that was waiting. A request that has added nothing to the log is a read. Its
  * response is only valid if this replica has led the whole time, in the same epoch (R14). Otherwise
  * another leader may have committed newer versions. */
-static void answer_waiter(struct partition *p, struct write_batch *wb)
+static void answer_waiter(struct log *log, struct write_batch *wb)
 {
-    if (!wb->is_read || !p->conf.replicated) {
+    if (!wb->is_read || !log->conf->replicated) {
         wb->cb(wb, 0);
-    } else if (p->conf.leader_epoch != wb->epoch || confirm_batch(p, wb) != 0) {
+    } else if (log->conf->leader_epoch != wb->epoch || confirm_batch(log, wb) != 0) {
         wb->cb(wb, wb->replayed ? KVS_ENOTLEADER : KVS_EUNREACHABLE);
     }
 }
 
 /* Completes the writes of a list that end below this offset. */
-static void answer_list(struct partition *p, struct write_batch **head, struct write_batch ***tail,
+static void answer_list(struct log *log, struct write_batch **head, struct write_batch ***tail,
                         const uint64_t *end)
 {
     while (*head != NULL && (*head)->last_offset < *end) {
@@ -64,18 +65,18 @@ static void answer_list(struct partition *p, struct write_batch **head, struct w
         if (*head == NULL) {
             *tail = head;
         }
-        answer_waiter(p, wb);
+        answer_waiter(log, wb);
     }
 }
 
-void waiters_durable(struct partition *p)
+void waiters_durable(struct log *log)
 {
-    answer_list(p, &p->durable_waiters, &p->durable_tail, &p->durable);
+    answer_list(log, &log->durable_waiters, &log->durable_tail, &log->items->durable);
 }
 
-void waiters_committed(struct partition *p)
+void waiters_committed(struct log *log)
 {
-    answer_list(p, &p->waiters, &p->waiters_tail, &p->hw);
+    answer_list(log, &log->waiters, &log->waiters_tail, &log->items->hw);
 }
 
 /* Splits a list: the writes that end below `offset` stay in it, the others are returned. */
@@ -103,52 +104,52 @@ static void fail_list(struct write_batch *failed, int rc)
     }
 }
 
-void fail_waiters(struct partition *p, uint64_t offset, int rc)
+void fail_waiters(struct log *log, uint64_t offset, int rc)
 {
-    struct write_batch *all = cut(&p->waiters, &p->waiters_tail, offset);
-    struct write_batch *leader = cut(&p->durable_waiters, &p->durable_tail, offset);
+    struct write_batch *all = cut(&log->waiters, &log->waiters_tail, offset);
+    struct write_batch *leader = cut(&log->durable_waiters, &log->durable_tail, offset);
 
     fail_list(all, rc);
     fail_list(leader, rc);
 }
 
-void waiters_end(struct partition *p, int rc)
+void waiters_end(struct log *log, int rc)
 {
-    struct write_batch *lost = cut(&p->lost, &p->lost_tail, 0);
+    struct write_batch *lost = cut(&log->lost, &log->lost_tail, 0);
 
-    fail_waiters(p, 0, rc);
+    fail_waiters(log, 0, rc);
     fail_list(lost, rc);
 }
 
-void waiters_lose(struct partition *p, uint64_t offset)
+void waiters_lose(struct log *log, uint64_t offset)
 {
-    struct write_batch *older = cut(&p->lost, &p->lost_tail, 0);
+    struct write_batch *older = cut(&log->lost, &log->lost_tail, 0);
 
     /* These writes have waited since an earlier truncation. Their outcome is unknown. */
     fail_list(older, KVS_ENOTLEADER);
-    *p->lost_tail = cut(&p->waiters, &p->waiters_tail, offset);
-    if (p->lost != NULL) {
-        p->lost_from = offset;
-        p->lost_epoch = partition_last_epoch(p);
+    *log->lost_tail = cut(&log->waiters, &log->waiters_tail, offset);
+    if (log->lost != NULL) {
+        log->lost_from = offset;
+        log->lost_epoch = log_last_epoch(log);
     }
-    while (*p->lost_tail != NULL) {
-        p->lost_tail = &(*p->lost_tail)->next;
+    while (*log->lost_tail != NULL) {
+        log->lost_tail = &(*log->lost_tail)->next;
     }
 }
 
 /* Fails the waiting writes whose records were truncated, as soon as other records are committed at
  * their offsets. */
-void lost_look(struct partition *p)
+void lost_look(struct log *log)
 {
     uint32_t epoch;
     uint64_t end;
 
-    if (KVS_LIKELY(p->lost == NULL) || p->hw <= p->lost_from) {
+    if (KVS_LIKELY(log->lost == NULL) || log->items->hw <= log->lost_from) {
         return;
     }
-    partition_epoch_end(p, p->lost_epoch, &epoch, &end);
-    fail_list(cut(&p->lost, &p->lost_tail, 0),
-              end <= p->lost_from ? KVS_EUNREACHABLE : KVS_ENOTLEADER);
+    log_epoch_end(log, log->lost_epoch, &epoch, &end);
+    fail_list(cut(&log->lost, &log->lost_tail, 0),
+              end <= log->lost_from ? KVS_EUNREACHABLE : KVS_ENOTLEADER);
 }
 
 static void give_up(struct write_batch **head, struct write_batch ***tail, uint64_t now_ns)
@@ -164,20 +165,20 @@ static void give_up(struct write_batch **head, struct write_batch ***tail, uint6
     }
 }
 
-void partition_give_up(struct partition *p)
+void log_give_up(struct log *log)
 {
-    uint64_t now_ns = kvs_mono_ns(p->host);
+    uint64_t now_ns = kvs_mono_ns(log->host);
 
-    if (!p->closing) {
-        (void)unit_cut(p); /* the next upkeep tries again */
+    if (!log->closing) {
+        (void)unit_cut(log); /* the next upkeep tries again */
     }
-    if (p->conf.replicated &&
-        (p->units == NULL || p->unit_moved_ns + WRITE_WAIT_MS * UINT64_C(1000000) < now_ns)) {
-        give_up(&p->waiters, &p->waiters_tail, now_ns);
-        give_up(&p->durable_waiters, &p->durable_tail, now_ns);
-        give_up(&p->lost, &p->lost_tail, now_ns);
+    if (log->conf->replicated &&
+        (log->units == NULL || log->unit_moved_ns + WRITE_WAIT_MS * UINT64_C(1000000) < now_ns)) {
+        give_up(&log->waiters, &log->waiters_tail, now_ns);
+        give_up(&log->durable_waiters, &log->durable_tail, now_ns);
+        give_up(&log->lost, &log->lost_tail, now_ns);
     }
-    if (p->conf.replicated) {
-        confirmations_expire(p, now_ns);
+    if (log->conf->replicated) {
+        confirmations_expire(log, now_ns);
     }
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Applies a record that was written before: by a leader, in the journal, or as part of an intent. */
-#include "partition_private.h"
+#include "operations/operations.h"
 
 static int no_memory(struct kvs_error *err)
 {
@@ -11,10 +11,10 @@ static int no_memory(struct kvs_error *err)
 /* Applies a record that changes no item. */
 static int apply_nothing(struct partition *p, struct kvs_error *err)
 {
-    if (ring_reserve(p, 1) != 0) {
+    if (ring_reserve(&p->items, 1) != 0) {
         return no_memory(err);
     }
-    offsets_push(p, (struct pending){NULL, NULL, NULL});
+    offsets_push(&p->items, (struct pending){NULL, NULL, NULL});
     return 0;
 }
 
@@ -34,12 +34,12 @@ static int version_of(struct partition *p, const struct record *r, struct item_p
         parts->expires_at_ms = r->expires_at_ms;
         return 1;
     }
-    it = newest_version(p, r->key, r->partition_key);
+    it = newest_version(&p->items, r->key, r->partition_key);
     if (it == NULL || (it->flags & ITEM_TOMBSTONE) != 0) {
         return 0; /* deleted by a later record, which the snapshot already includes */
     }
     if (r->kind == RECORD_TOUCH) {
-        version_parts(p, it, parts, room);
+        version_parts(&p->items, it, parts, room);
         parts->expires_at_ms = r->expires_at_ms;
     } else {
         parts->tombstone = 1;
@@ -65,27 +65,27 @@ int record_apply(struct partition *p, const struct record *r, uint32_t epoch, ui
         }
         return rc != 0 ? no_memory(err) : apply_nothing(p, err);
     }
-    times_note(p, &r->origin);
+    times_note(&p->log, &r->origin);
     if (r->kind == RECORD_NOOP || !version_of(p, r, &parts, room)) {
         return apply_nothing(p, err);
     }
     parts.epoch = epoch;
     parts.offset = offset;
-    p->work++;
-    fresh = item_make(p, &parts);
+    p->items.work++;
+    fresh = item_make(&p->items, &parts);
     if (fresh == NULL) {
         return no_memory(err);
     }
     /* Keys that an index cannot store are left out, as they were when the item was written. */
-    rc = secondaries_add(p, fresh, NULL);
+    rc = secondaries_add(&p->items, fresh, NULL);
     if (rc == 0) {
-        rc = version_apply(p, fresh);
+        rc = version_apply(&p->items, fresh);
         if (rc != 0) {
-            secondaries_remove(p, fresh);
+            secondaries_remove(&p->items, fresh);
         }
     }
     if (rc != 0) {
-        item_discard(p, fresh);
+        item_discard(&p->items, fresh);
         return no_memory(err);
     }
     return 0;

@@ -8,7 +8,7 @@
  * are few, and are looked at one by one. */
 #include <stdlib.h>
 
-#include "partition_private.h"
+#include "operations/operations.h"
 
 /* With more work than this, in bytes of values, a cursor counts in several rounds of the loop. */
 #define WORK_MAX         (256u << 10)
@@ -33,7 +33,7 @@ static int is_in_range(const struct counting *k, struct kvs_slice position)
 static int entry_collect(void *counting, struct secondary *s, struct kvs_slice encoded)
 {
     struct counting *k = counting;
-    void *e = s == k->index ? secondary_entry(k->reader.p, s, k->name, encoded) : NULL;
+    void *e = s == k->index ? secondary_entry(&k->reader.p->items, s, k->name, encoded) : NULL;
 
     if (e != NULL && is_in_range(k, entry_position(e))) {
         kvs_buf_append(&k->entries, (const void *)&e, sizeof e);
@@ -55,9 +55,10 @@ static void entries_correct(struct counting *k, struct item *newest)
 
     k->name = item_name(newest);
     kvs_buf_clear(&k->entries);
-    for (struct item *v = newest; v != NULL && k->work <= WORK_MAX; v = version_older(p, v)) {
+    for (struct item *v = newest; v != NULL && k->work <= WORK_MAX;
+         v = version_older(&p->items, v)) {
         k->work += WORK_PER_VERSION + item_value_len(v);
-        (void)secondaries_each(p, v, entry_collect, k);
+        (void)secondaries_each(&p->items, v, entry_collect, k);
     }
     entries = (void **)(void *)k->entries.ptr;
     n = k->entries.len / sizeof *entries;
@@ -90,24 +91,25 @@ static int count_correct(struct counting *k)
     struct partition *p = k->reader.p;
     struct kvs_index_cursor at = {0};
 
-    for (uint64_t offset = p->purged; offset < p->leo && k->work <= WORK_MAX; offset++) {
-        struct item *it = pending_at(p, offset)->item;
+    for (uint64_t offset = p->items.purged; offset < p->items.leo && k->work <= WORK_MAX;
+         offset++) {
+        struct item *it = pending_at(&p->items, offset)->item;
 
         k->work += 8;
         if (it != NULL && (it->flags & ITEM_SUPERSEDED) == 0) {
             item_correct(k, it);
         }
     }
-    if (p->expiry != NULL && expiry_first(p) != NULL) {
-        p->conf.ordered->seek(p->expiry, kvs_slice(NULL, 0), KVS_INDEX_GE, &at);
+    if (p->items.expiry != NULL && expiry_first(&p->items) != NULL) {
+        p->conf.ordered->seek(p->items.expiry, kvs_slice(NULL, 0), KVS_INDEX_GE, &at);
     }
     while (at.entry != NULL && item_expired(at.entry, k->reader.now_ms) && k->work <= WORK_MAX) {
-        if (item_offset(at.entry) < p->purged) {
+        if (item_offset(at.entry) < p->items.purged) {
             item_correct(k, at.entry);
         }
         p->conf.ordered->next(&at);
     }
-    return k->work <= WORK_MAX && !k->entries.failed && !p->expiry_dirty;
+    return k->work <= WORK_MAX && !k->entries.failed && !p->items.expiry_dirty;
 }
 
 /* Whether the ranks count each item of the range once. */
@@ -117,7 +119,8 @@ static int is_ranked(const struct counting *k, const struct cursor_range *range)
     struct kvs_index_cursor first, last;
 
     if (k->index == NULL) { /* its ranks leave out the items that have a partition key */
-        return p->conf.ordered != NULL && (p->twin == NULL || p->conf.ordered->count(p->twin) == 0);
+        return p->conf.ordered != NULL &&
+               (p->items.twin == NULL || p->conf.ordered->count(p->items.twin) == 0);
     }
     if (!k->index->has_had_several) {
         return 1;
@@ -144,7 +147,7 @@ static void ranks_subtract(struct counting *k, struct range_count *t)
     if (k->high.ptr != NULL) {
         end = k->high.len == 0 ? 0 : ops->rank(k->map, k->high);
     } else {
-        end = k->index != NULL ? ops->count(k->map) : k->reader.p->item_count;
+        end = k->index != NULL ? ops->count(k->map) : k->reader.p->items.item_count;
     }
     k->count = end > first ? end - first : 0;
     t->cut = kvs_slice(NULL, 0);
@@ -158,7 +161,8 @@ int partition_count_range(struct partition *p, const struct cursor_range *range,
                           uint64_t now_ms, struct range_count *t)
 {
     char low[KVS_INDEX_MAP_KEY_MAX + 1], high[KVS_INDEX_MAP_KEY_MAX + 1];
-    struct counting k = {.index = secondary_find(p, range->secondary_id), .map = p->index};
+    struct counting k = {.index = secondary_find(&p->items, range->secondary_id),
+                         .map = p->items.index};
     int is_exact;
 
     KVS_ASSERT(p->host, (k.index != NULL) == (range->secondary_id != 0));

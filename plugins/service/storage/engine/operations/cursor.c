@@ -2,7 +2,7 @@
  *
  * Walks the items of a partition in the order of their names or of a secondary index; see struct
  * partition_cursor in partition.h. */
-#include "partition_private.h"
+#include "operations/operations.h"
 
 #define FETCHED_COUNT 2u /* so many steps ahead */
 
@@ -39,7 +39,7 @@ static void item_fetch(struct partition_cursor *c)
 /* Neighbours in an index lie far apart in memory, so a walk would mostly wait for that. */
 static void fetching_begin(struct partition_cursor *c, uint32_t reads_values)
 {
-    c->fetched_size = reads_values ? prefetch_size(c->p) : LINE_SIZE + 1;
+    c->fetched_size = reads_values ? prefetch_size(&c->p->items) : LINE_SIZE + 1;
     c->next_items = c->at;
     if (c->secondary != 0) {
         c->next_entries = c->at;
@@ -67,8 +67,8 @@ static void step(struct partition_cursor *c)
 
 static struct item *version_whole(const struct partition *p, struct item *v)
 {
-    while (v != NULL && item_pending(p, v) && item_offset(v) >= partition_whole_end(p)) {
-        v = version_older(p, v);
+    while (v != NULL && item_pending(&p->items, v) && item_offset(v) >= log_whole_end(&p->log)) {
+        v = version_older(&p->items, v);
     }
     return v;
 }
@@ -78,7 +78,7 @@ static struct item *newest_of(const struct partition *p, const struct entry *e)
     if (e->item != NULL && (e->item->flags & ITEM_SUPERSEDED) == 0) {
         return e->item;
     }
-    return p->conf.index->get(p->index, entry_name(e));
+    return p->conf.index->get(p->items.index, entry_name(e));
 }
 
 const struct item *cursor_version(struct partition_cursor *c, void *entry)
@@ -86,14 +86,15 @@ const struct item *cursor_version(struct partition_cursor *c, void *entry)
     struct item *newest = c->secondary != 0 ? newest_of(c->p, entry) : entry;
     const struct item *it;
 
-    it = version_visible(c->p, c->read == READ_WHOLE ? version_whole(c->p, newest) : newest,
+    it = version_visible(&c->p->items, c->read == READ_WHOLE ? version_whole(c->p, newest) : newest,
                          c->read);
     if (it == NULL || item_expired(it, c->now_ms)) {
         c->undecided = c->read == READ_COMMITTED && version_undecided(c->p, newest, c->now_ms);
         return NULL;
     }
-    if (c->secondary != 0 && item_offset(newest) >= c->p->purged &&
-        !secondary_has(c->p, it, secondary_find(c->p, c->secondary), entry_value(entry))) {
+    if (c->secondary != 0 && item_offset(newest) >= c->p->items.purged &&
+        !secondary_has(&c->p->items, it, secondary_find(&c->p->items, c->secondary),
+                       entry_value(entry))) {
         return NULL; /* the value belongs to another version of the item */
     }
     return it;
@@ -109,8 +110,8 @@ static int is_repeated(const struct partition_cursor *c, const struct item *it)
     if (c->secondary == 0 || (!descending && kvs_slice_eq(entry_value(e), begin))) {
         return 0;
     }
-    return secondary_has_earlier(c->p, it, secondary_find(c->p, c->secondary), entry_position(e),
-                                 begin, descending);
+    return secondary_has_earlier(&c->p->items, it, secondary_find(&c->p->items, c->secondary),
+                                 entry_position(e), begin, descending);
 }
 
 static void stand_at(struct partition_cursor *c, const struct item *it)
@@ -119,7 +120,7 @@ static void stand_at(struct partition_cursor *c, const struct item *it)
 
     c->valid = 1;
     if (it != NULL) {
-        item_view_fill(c->p, it, &c->item, c->room);
+        item_view_fill(&c->p->items, it, &c->item, c->room);
         c->position = item_name(it);
     }
     if (c->secondary != 0) {
@@ -173,7 +174,7 @@ void cursor_begin(struct partition_cursor *c, struct partition *p, uint32_t read
     c->ops = p->conf.index;
     c->read = read;
     c->now_ms = now_ms;
-    p->reads++;
+    p->counts.reads++;
 }
 
 void partition_seek(struct partition *p, struct kvs_slice key, uint32_t read, uint64_t now_ms,
@@ -182,7 +183,7 @@ void partition_seek(struct partition *p, struct kvs_slice key, uint32_t read, ui
     char room[NAME_SIZE_MAX];
 
     cursor_begin(ret_c, p, read, now_ms);
-    p->conf.index->seek(p->index, name_from(key, room), KVS_INDEX_GE, &ret_c->at);
+    p->conf.index->seek(p->items.index, name_from(key, room), KVS_INDEX_GE, &ret_c->at);
     settle(ret_c);
 }
 
@@ -190,14 +191,14 @@ void partition_seek_after(struct partition *p, struct kvs_slice position, uint32
                           uint64_t now_ms, struct partition_cursor *ret_c)
 {
     cursor_begin(ret_c, p, read, now_ms);
-    p->conf.index->seek(p->index, position, KVS_INDEX_GT, &ret_c->at);
+    p->conf.index->seek(p->items.index, position, KVS_INDEX_GT, &ret_c->at);
     settle(ret_c);
 }
 
 void partition_seek_range(struct partition *p, const struct cursor_range *range, uint32_t read,
                           uint64_t now_ms, struct partition_cursor *ret_c)
 {
-    const struct secondary *s = secondary_find(p, range->secondary_id);
+    const struct secondary *s = secondary_find(&p->items, range->secondary_id);
     struct kvs_slice from = range->descending ? range->high : range->low;
     uint32_t mode = range->descending ? KVS_INDEX_LT : KVS_INDEX_GE;
 
@@ -230,7 +231,7 @@ void partition_seek_range(struct partition *p, const struct cursor_range *range,
     } else if (range->source == SOURCE_TWIN) {
         twin_seek(ret_c, from, mode);
     } else {
-        ret_c->ops->seek(s != NULL ? s->map : p->index, from, mode, &ret_c->at);
+        ret_c->ops->seek(s != NULL ? s->map : p->items.index, from, mode, &ret_c->at);
     }
     if (range->source == SOURCE_INDEX && !range->is_short) {
         fetching_begin(ret_c, range->reads_values);

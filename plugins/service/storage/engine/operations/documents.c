@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Applies the filter, patch and selection of an operation to the value of an item; see
- * partition_private.h. */
+ * Applies the filter, patch and selection of an operation to the value of an item. */
 #include "kvs/procedure.h"
-#include "partition_private.h"
+#include "operations/operations.h"
 #include "redis_pieces.h"
 
 /* ---- the strings of Redis -------------------------------------------------------------------- */
@@ -138,9 +137,9 @@ uint32_t evaluation_init(struct evaluation *e, struct partition *p, const struct
     outcome = forms_parse(&e->arena, &dated, &parsed, &e->result);
     KVS_ASSERT(p->host, outcome != FORMS_MALFORMED);
     if (outcome == FORMS_DONE) {
-        p->work += e->result.cost / WRITE_WORK_SIZE;
+        p->items.work += e->result.cost / WRITE_WORK_SIZE;
         if (it != NULL) {
-            item_view_fill(p, it, &item, room);
+            item_view_fill(&p->items, it, &item, room);
         }
         if (forms->patch.ptr != NULL && (item_is_in_pieces(&item) || is_digest(item.key))) {
             e->result.detail = "this Redis string is stored in pieces or under a long key, so it "
@@ -148,7 +147,7 @@ uint32_t evaluation_init(struct evaluation *e, struct partition *p, const struct
             return WRITE_PATCH_FAILED;
         }
         outcome = item_apply(p, read, &e->arena, parsed, &item, &e->result);
-        p->work += e->result.cost / WRITE_WORK_SIZE;
+        p->items.work += e->result.cost / WRITE_WORK_SIZE;
     }
     return RESULTS[outcome];
 }

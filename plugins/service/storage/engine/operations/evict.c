@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Makes room in a partition of a table that evicts; see partition_private.h.
+ * Makes room in a partition of a table that evicts.
  *
  * Only the leader evicts, with the same records as for expiry. Expired items go first. The others
  * are chosen by a clock: reads and changes raise a small counter in the item, and a hand goes round
@@ -29,32 +29,33 @@ struct need {
  * average size among the parts. */
 static uint64_t staying(const struct partition *p, uint64_t total, uint64_t of_parts)
 {
-    if (KVS_LIKELY(p->parts_leaving == 0)) {
+    if (KVS_LIKELY(p->eviction.parts_leaving == 0)) {
         return total;
     }
-    return total - (p->parts_leaving >= p->part_count
+    return total - (p->eviction.parts_leaving >= p->items.part_count
                         ? of_parts
-                        : of_parts / p->part_count * p->parts_leaving);
+                        : of_parts / p->items.part_count * p->eviction.parts_leaving);
 }
 
 static int is_crowded(const struct partition *p, struct need n)
 {
     const struct table_limits *l = &p->conf.limits;
-    uint64_t bytes = p->key_bytes + p->value_bytes;
+    uint64_t bytes = p->items.key_bytes + p->items.value_bytes;
 
-    n.items += p->intended_count;
-    n.bytes += p->intended_bytes;
+    n.items += p->items.intended_count;
+    n.bytes += p->items.intended_bytes;
     return (l->max_items != 0 &&
-            staying(p, p->item_count, p->part_count) + n.items > l->max_items) ||
-           (l->max_bytes != 0 && staying(p, bytes, p->part_bytes) + n.bytes > l->max_bytes) ||
-           (p->ceiling != 0 &&
-            staying(p, p->live_bytes, p->part_live_bytes) + n.bytes > p->ceiling);
+            staying(p, p->items.item_count, p->items.part_count) + n.items > l->max_items) ||
+           (l->max_bytes != 0 && staying(p, bytes, p->items.part_bytes) + n.bytes > l->max_bytes) ||
+           (p->eviction.ceiling != 0 &&
+            staying(p, p->items.live_bytes, p->items.part_live_bytes) + n.bytes >
+                p->eviction.ceiling);
 }
 
 int partition_may_evict(const struct partition *p)
 {
-    return p->conf.limits.evicts && takes_writes(p) && !p->refuse_all && !p->closing &&
-           p->failed == 0 && !p->is_occupied;
+    return p->conf.limits.evicts && takes_writes(&p->log) && !p->log.refuse_all &&
+           !p->log.closing && p->log.failed == 0 && !p->log.is_occupied;
 }
 
 /* ---- the hand -------------------------------------------------------------------------------- */
@@ -81,7 +82,7 @@ static void look_at(struct choice *c, struct item *it)
         item_is_held(c->p, it)) {
         return;
     }
-    if (c->passed > PATIENCE || (it->uses == 0 && !item_pending(c->p, it))) {
+    if (c->passed > PATIENCE || (it->uses == 0 && !item_pending(&c->p->items, it))) {
         c->victims[c->count++] = it;
         c->passed = 0;
     } else if (it->uses > 0) {
@@ -110,10 +111,10 @@ static void choose(struct partition *p, struct choice *c, uint64_t now_ms)
         c->victims[c->count++] = expired;
         return;
     }
-    while (p->item_count > 0 && goes_on(c)) {
-        (void)item_walk_step(p, &p->hand.walk, UINT32_MAX, hand_visit, c);
+    while (p->items.item_count > 0 && goes_on(c)) {
+        (void)item_walk_step(&p->items, &p->eviction.hand, UINT32_MAX, hand_visit, c);
         if (goes_on(c)) { /* it has reached the end */
-            item_walk_reset(&p->hand.walk);
+            item_walk_reset(&p->eviction.hand);
         }
     }
 }
@@ -123,9 +124,10 @@ static void choose(struct partition *p, struct choice *c, uint64_t now_ms)
 static uint32_t evict(struct partition *p, struct need need, uint32_t max)
 {
     uint64_t now_ms = kvs_now_ms(p->host);
-    uint64_t percent = (p->item_count - p->part_count) / 100;
+    uint64_t percent = (p->items.item_count - p->items.part_count) / 100;
     uint32_t spare = percent < SPARE_MAX ? (uint32_t)percent : SPARE_MAX;
-    struct need ample = {need.items + spare, need.bytes + (p->key_bytes + p->value_bytes) / 100};
+    struct need ample = {need.items + spare,
+                         need.bytes + (p->items.key_bytes + p->items.value_bytes) / 100};
     uint32_t n = 0, before;
 
     event_evicting(p);
@@ -137,19 +139,19 @@ static uint32_t evict(struct partition *p, struct need need, uint32_t max)
         if (b != NULL) {
             choose(p, &c, now_ms);
         }
-        p->hand.is_among_parts =
-            c.count == 0 && c.parts >= PARTS_MAX && p->item_count > p->part_count;
+        p->eviction.is_among_parts =
+            c.count == 0 && c.parts >= PARTS_MAX && p->items.item_count > p->items.part_count;
         for (uint32_t i = 0; i < c.count && is_crowded(p, spare > 0 ? ample : need); i++) {
             spare -= !is_crowded(p, need);
             if ((c.victims[i]->flags & ITEM_SUPERSEDED) == 0 &&
                 item_remove(p, b, c.victims[i]) == 0) {
-                p->evictions += !item_expired(c.victims[i], now_ms);
+                p->counts.evictions += !item_expired(c.victims[i], now_ms);
                 n++;
             }
         }
     } while (n > before && n < max && is_crowded(p, spare > 0 ? ample : need));
     removals_seal(p);
-    return p->hand.is_among_parts && n < max ? max : n;
+    return p->eviction.is_among_parts && n < max ? max : n;
 }
 
 /* ---- for a write ----------------------------------------------------------------------------- */
@@ -215,7 +217,7 @@ static struct need growth_of(struct partition *p, struct write_batch *wb)
 static void spare_items(struct partition *p, const struct write_batch *wb, unsigned is_spared)
 {
     for (uint32_t i = 0; i < wb->count; i++) {
-        struct item *it = newest_version(p, wb->ops[i].key, wb->ops[i].partition_key);
+        struct item *it = newest_version(&p->items, wb->ops[i].key, wb->ops[i].partition_key);
 
         if (it != NULL) {
             it->is_spared = is_spared & 1u;
@@ -227,20 +229,20 @@ void room_make(struct partition *p, struct write_batch *wb)
 {
     struct need need = {0};
 
-    p->is_overdrawn = 0;
+    p->eviction.is_overdrawn = 0;
     for (uint32_t i = 0; i < wb->count; i++) {
         need = sum(need, need_of(&wb->ops[i]));
     }
     if (need.items == 0 || !is_crowded(p, need) || !partition_may_evict(p) ||
-        wb->verdict != GRANTED || disk_is_full(p)) {
+        wb->verdict != GRANTED || disk_is_full(&p->log)) {
         return;
     }
     need = growth_of(p, wb);
     if (need.bytes > 0 && is_crowded(p, need)) {
         spare_items(p, wb, 1);
-        p->is_overdrawn = evict(p, need, EVICTIONS_MAX) >= EVICTIONS_MAX;
+        p->eviction.is_overdrawn = evict(p, need, EVICTIONS_MAX) >= EVICTIONS_MAX;
         /* T7: what transactions hold or intend can only be evicted when they have ended. */
-        p->is_overdrawn |= holder_count(p, HOLDER_INTENT) > 0 && is_crowded(p, need);
+        p->eviction.is_overdrawn |= holder_count(p, HOLDER_INTENT) > 0 && is_crowded(p, need);
         spare_items(p, wb, 0);
     }
 }
@@ -256,11 +258,12 @@ uint32_t partition_evict(struct partition *p, uint32_t max)
 
 void partition_shrink(struct partition *p, int percent)
 {
-    uint64_t wanted = p->live_bytes - p->live_bytes / 100 * (uint64_t)(percent < 0 ? 0 : percent);
+    uint64_t wanted =
+        p->items.live_bytes - p->items.live_bytes / 100 * (uint64_t)(percent < 0 ? 0 : percent);
 
     if (percent < 0 || !partition_may_evict(p)) {
-        p->ceiling = 0;
-    } else if (p->ceiling == 0 || percent > 0) {
-        p->ceiling = wanted;
+        p->eviction.ceiling = 0;
+    } else if (p->eviction.ceiling == 0 || percent > 0) {
+        p->eviction.ceiling = wanted;
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Removes items whose deadline has passed; see partition_private.h.
+ * Removes items whose deadline has passed.
  *
  * R16: only the leader does so, with delete records. They are in batches of their own, whose flag
  * tells clients that follow changes that nobody has asked for these deletes.
@@ -8,19 +8,20 @@
  * A write is committed only after all records before it. So removals go in rounds, each of which
  * waits until followers have the former one. A round grows by what clients have written meanwhile,
  * so that it keeps up with them. */
-#include "partition_private.h"
+#include "operations/operations.h"
 
 #define ROUND_MIN 512u
 #define ROUND_MAX 65536u
 
 struct item *expired_first(struct partition *p, uint64_t now_ms)
 {
-    struct item *it = p->expiry == NULL || p->failed != 0 ? NULL : expiry_first(p);
+    struct item *it =
+        p->items.expiry == NULL || p->log.failed != 0 ? NULL : expiry_first(&p->items);
     struct kvs_index_cursor at;
 
     /* T7: an item that is held is removed later. */
     while (it != NULL && item_expires_at(it) <= now_ms && item_is_held(p, it)) {
-        p->conf.ordered->seek(p->expiry, item_expiry_key(it), KVS_INDEX_GT, &at);
+        p->conf.ordered->seek(p->items.expiry, item_expiry_key(it), KVS_INDEX_GT, &at);
         it = at.entry;
     }
     return it == NULL || item_expires_at(it) > now_ms ? NULL : it;
@@ -28,16 +29,16 @@ struct item *expired_first(struct partition *p, uint64_t now_ms)
 
 struct batch *removals_open(struct partition *p)
 {
-    if (p->open != NULL && !p->open->expires) {
-        batch_seal(p);
+    if (p->log.open != NULL && !p->log.open->expires) {
+        batch_seal(&p->log);
     }
-    return skip_told(p) != 0 ? NULL : batch_open(p, 0);
+    return skip_told(&p->log) != 0 ? NULL : batch_open(&p->log, 0);
 }
 
 void removals_seal(struct partition *p)
 {
-    if (p->open != NULL && p->open->expires) {
-        batch_seal(p);
+    if (p->log.open != NULL && p->log.open->expires) {
+        batch_seal(&p->log);
     }
 }
 
@@ -48,7 +49,7 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
     char room[KVS_KEY_SIZE_MAX];
     struct item *tombstone;
 
-    KVS_ASSERT(p->host, p->role == PARTITION_LEADER); /* R16 */
+    KVS_ASSERT(p->host, p->log.role == PARTITION_LEADER); /* R16 */
     KVS_DASSERT(p->host, "S4", !p->conf.limits.is_frozen);
     item_parts(it, &parts, room);
     r.key = parts.key;
@@ -60,11 +61,11 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
                                 .partition_key = r.partition_key,
                                 .tombstone = 1,
                                 .epoch = p->conf.leader_epoch,
-                                .offset = p->leo};
-    tombstone = item_make(p, &parts);
-    if (tombstone == NULL || version_apply(p, tombstone) != 0) {
+                                .offset = p->items.leo};
+    tombstone = item_make(&p->items, &parts);
+    if (tombstone == NULL || version_apply(&p->items, tombstone) != 0) {
         if (tombstone != NULL) {
-            item_discard(p, tombstone);
+            item_discard(&p->items, tombstone);
         }
         return KVS_ENOMEM;
     }
@@ -72,13 +73,13 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
     b->append.count++;
     b->expires = 1;
     event_item_removed(p, it);
-    p->written++;
+    p->log.written++;
     return 0;
 }
 
 int partition_may_expire_more(const struct partition *p)
 {
-    return p->round_end != 0 && (p->hw >= p->round_end || p->leo < p->round_end);
+    return p->round.end != 0 && (p->items.hw >= p->round.end || p->items.leo < p->round.end);
 }
 
 /* How many removals may be written now, but at most `max`. */
@@ -88,20 +89,20 @@ static uint32_t round_allows(struct partition *p, uint32_t max)
         return max;
     }
     if (partition_may_expire_more(p)) {
-        uint64_t size = ROUND_MIN + (p->leo > p->round_end ? p->leo - p->round_end : 0);
+        uint64_t size = ROUND_MIN + (p->items.leo > p->round.end ? p->items.leo - p->round.end : 0);
 
-        p->round_size = size < ROUND_MAX ? (uint32_t)size : ROUND_MAX;
-        p->round_end = p->round_done = 0;
+        p->round.size = size < ROUND_MAX ? (uint32_t)size : ROUND_MAX;
+        p->round.end = p->round.done = 0;
     }
-    return p->round_end != 0 ? 0 : max;
+    return p->round.end != 0 ? 0 : max;
 }
 
 static void round_count(struct partition *p, uint32_t n)
 {
-    p->round_done += n;
-    if (n > 0 && p->conf.replicated && p->round_done >= ROUND_MIN &&
-        p->round_done >= p->round_size) {
-        p->round_end = p->leo;
+    p->round.done += n;
+    if (n > 0 && p->conf.replicated && p->round.done >= ROUND_MIN &&
+        p->round.done >= p->round.size) {
+        p->round.end = p->items.leo;
     }
 }
 
@@ -109,7 +110,7 @@ uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
 {
     uint32_t n = 0, forgotten = answers_trim(p, now_ms, max), allowed = round_allows(p, max);
 
-    while (n < allowed && !p->closing && takes_writes(p) && !p->is_occupied &&
+    while (n < allowed && !p->log.closing && takes_writes(&p->log) && !p->log.is_occupied &&
            expired_first(p, now_ms) != NULL) {
         struct batch *b = removals_open(p);
         /* Look up the item only now: if the journal has refused the previous batch, the items in it
@@ -121,7 +122,7 @@ uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
         }
         n++;
     }
-    p->expirations += n;
+    p->counts.expirations += n;
     round_count(p, n);
     removals_seal(p);
     return n > forgotten ? n : forgotten;
@@ -129,7 +130,7 @@ uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
 
 uint64_t partition_next_expiry(struct partition *p)
 {
-    const struct item *it = p->expiry == NULL ? NULL : expiry_first(p);
+    const struct item *it = p->items.expiry == NULL ? NULL : expiry_first(&p->items);
 
     return it == NULL ? 0 : item_expires_at(it);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Reads single items. */
-#include "partition_private.h"
+#include "operations/operations.h"
 
 /* Whether the item has expired. Reads the clock only for items with a deadline. */
 static int gone_by(const struct partition *p, const struct item *it)
@@ -13,14 +13,14 @@ int version_undecided(const struct partition *p, const struct item *newest, uint
 {
     const struct item *it = newest, *next = NULL;
 
-    while (it != NULL && item_pending(p, it)) {
+    while (it != NULL && item_pending(&p->items, it)) {
         next = it;
-        it = version_older(p, it);
+        it = version_older(&p->items, it);
     }
     if (it == NULL || (it->flags & ITEM_TOMBSTONE) != 0 || !item_expired(it, now_ms)) {
         return 0;
     }
-    if (may_lack_renewals(p)) {
+    if (may_lack_renewals(&p->log)) {
         return 1;
     }
     return next != NULL ? (next->flags & ITEM_TOMBSTONE) == 0 : item_is_held(p, it);
@@ -32,15 +32,15 @@ int partition_get(struct partition *p, struct kvs_slice key, struct kvs_slice pa
     struct item *it;
     char room[KVS_KEY_SIZE_MAX];
 
-    p->reads++;
+    p->counts.reads++;
     access_count(p, key, partition_key);
-    it = version_visible(p, newest_version(p, key, partition_key), read);
+    it = version_visible(&p->items, newest_version(&p->items, key, partition_key), read);
     it = it == NULL || gone_by(p, it) ? NULL : it;
     get_count(p, it);
     if (it == NULL) {
         return 0;
     }
-    item_view_fill(p, it, ret_item, room);
+    item_view_fill(&p->items, it, ret_item, room);
     ret_item->key = key; /* the caller's key, since `room` is only valid here */
     ret_item->partition_key = partition_key.len > 0 ? partition_key : key;
     return 1;
@@ -49,7 +49,7 @@ int partition_get(struct partition *p, struct kvs_slice key, struct kvs_slice pa
 int partition_undecided(const struct partition *p, struct kvs_slice key,
                         struct kvs_slice partition_key)
 {
-    return version_undecided(p, newest_version(p, key, partition_key), kvs_now_ms(p->host));
+    return version_undecided(p, newest_version(&p->items, key, partition_key), kvs_now_ms(p->host));
 }
 
 struct indexes_visit {
@@ -71,8 +71,8 @@ void partition_item_indexes(struct partition *p, const struct item_view *item,
     struct indexes_visit v = {fn, arg};
 
     if (item->item != NULL) {
-        (void)secondary_keys_visit(item->item,
-                                   &(struct key_visit){p, index_visit, &v, .skips_compound = 1});
+        (void)secondary_keys_visit(
+            item->item, &(struct key_visit){&p->items, index_visit, &v, .skips_compound = 1});
     }
     for (const struct item_index *key = item->indexes; key != NULL; key = key->next) {
         fn(arg, key);

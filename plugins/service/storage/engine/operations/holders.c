@@ -222,7 +222,7 @@ struct holder *holder_find(const struct partition *p, enum holder_kind kind, uin
 /* Those of former leaders count, however late this replica has got them. */
 int intent_is_before(const struct partition *p, const struct holder *intent, uint64_t horizon)
 {
-    return intent->since_ns < horizon || item_offset(intent->note) < p->epoch_start;
+    return intent->since_ns < horizon || item_offset(intent->note) < p->log.epoch_start;
 }
 
 const struct holder *intent_at(const struct partition *p, uint64_t word, uint64_t horizon)
@@ -250,7 +250,7 @@ int op_is_held(const struct partition *p, const struct write_op *op, uint64_t ho
         intent_at(p, hold_of(op) | HOLD_WRITES, horizon) == NULL) {
         return 0;
     }
-    it = newest_version(p, op->key, op->partition_key);
+    it = newest_version(&p->items, op->key, op->partition_key);
     return intent_at(p, hold_of(op), horizon) != NULL ||
            (it != NULL && item_expired(it, kvs_now_ms(p->host)));
 }

@@ -7,7 +7,7 @@
 #define STORAGE_HOLDERS_H
 
 #include "operations/hold.h"
-#include "partition_private.h"
+#include "operations/operations.h"
 
 #define NS_PER_MS UINT64_C(1000000)
 

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * Executes an operation: checks conditions and limits, creates the new version and its log record;
- * see partition_private.h. */
+ * Executes an operation: checks conditions and limits, creates the new version and its log record. */
 #include <inttypes.h>
 #include <stdatomic.h>
 
 #include "kvs/method.h"
-#include "partition_private.h"
+#include "operations/operations.h"
 
 #define ENTRY_OVERHEAD 40u /* about what an entry of an index takes besides its value and name */
 /* Patches fill a batch only so far, which leaves room for the other operations and the response. */
@@ -17,7 +16,8 @@
 static struct item *seen(struct partition *p, const struct write_op *op, uint32_t read,
                          uint64_t now_ms)
 {
-    struct item *it = version_visible(p, newest_version(p, op->key, op->partition_key), read);
+    struct item *it =
+        version_visible(&p->items, newest_version(&p->items, op->key, op->partition_key), read);
 
     return it == NULL || item_expired(it, now_ms) ? NULL : it;
 }
@@ -36,7 +36,7 @@ uint64_t partition_present_size(struct partition *p, const struct write_op *op)
 
 static int conditions_hold(const struct partition *p, struct write_op *op, const struct item *it)
 {
-    op->version = it == NULL ? (struct version){0} : item_version(p, it);
+    op->version = it == NULL ? (struct version){0} : item_version(&p->items, it);
     if ((op->if_absent && it != NULL) || (op->if_present && it == NULL)) {
         return 0;
     }
@@ -54,13 +54,14 @@ static int over_limits(const struct partition *p, const struct write_op *op, con
 {
     const struct table_limits *l = &p->conf.limits;
     uint64_t had = it == NULL ? 0 : item_key_bytes(it) + item_value_len(it);
-    uint64_t bytes =
-        p->key_bytes + p->value_bytes + p->intended_bytes - had + op->key.len + op->value.len;
+    uint64_t bytes = p->items.key_bytes + p->items.value_bytes + p->items.intended_bytes - had +
+                     op->key.len + op->value.len;
 
-    if (p->is_overdrawn || (l->evicts && p->parts_leaving > 0)) {
+    if (p->eviction.is_overdrawn || (l->evicts && p->eviction.parts_leaving > 0)) {
         return 0;
     }
-    return (l->max_items != 0 && it == NULL && p->item_count + p->intended_count >= l->max_items) ||
+    return (l->max_items != 0 && it == NULL &&
+            p->items.item_count + p->items.intended_count >= l->max_items) ||
            (l->max_bytes != 0 && bytes > l->max_bytes && op->key.len + op->value.len > had);
 }
 
@@ -91,7 +92,7 @@ static uint64_t weight_of(struct partition *p, const struct item *it)
 {
     struct weight w = {item_size(it), 0};
 
-    (void)secondaries_each(p, it, weigh_entry, &w);
+    (void)secondaries_each(&p->items, it, weigh_entry, &w);
     return w.bytes + w.entry_count * (ENTRY_OVERHEAD + item_name(it).len);
 }
 
@@ -107,28 +108,28 @@ static uint32_t commit_version(struct partition *p, struct batch *b, struct writ
         op->detail = "keys of this form are reserved for transactions: choose another key";
         return WRITE_BAD_INDEX;
     }
-    fresh = record_reserve(&b->buf, &v->record) != 0 ? NULL : item_make(p, &v->parts);
+    fresh = record_reserve(&b->buf, &v->record) != 0 ? NULL : item_make(&p->items, &v->parts);
     if (fresh == NULL) {
         return WRITE_NO_MEMORY;
     }
     if (v->bound != NULL && weight_of(p, fresh) > weight_of(p, v->bound)) {
-        item_discard(p, fresh);
+        item_discard(&p->items, fresh);
         return WRITE_OVER_MEMORY;
     }
-    rc = secondaries_add(p, fresh, op->must_fit ? &misfit : NULL);
-    if (rc == 0 && version_apply(p, fresh) != 0) {
-        secondaries_remove(p, fresh);
+    rc = secondaries_add(&p->items, fresh, op->must_fit ? &misfit : NULL);
+    if (rc == 0 && version_apply(&p->items, fresh) != 0) {
+        secondaries_remove(&p->items, fresh);
         rc = KVS_ENOMEM;
     }
     if (rc != 0) {
-        item_discard(p, fresh);
+        item_discard(&p->items, fresh);
         op->detail = rc == KVS_EINVAL ? misfit_text(&misfit, arena) : NULL;
         return op->detail != NULL ? WRITE_BAD_INDEX : WRITE_NO_MEMORY;
     }
     record_put(&b->buf, &v->record);
     b->append.count++;
     b->adds |= op->kind != WRITE_DELETE;
-    op->version = item_version(p, fresh);
+    op->version = item_version(&p->items, fresh);
     return v->success;
 }
 
@@ -149,7 +150,7 @@ static uint32_t op_put(struct partition *p, struct batch *b, struct write_op *op
                                          .text_state = op->text_state,
                                          .content_type = op->content_type,
                                          .expires_at_ms = op->expires_at_ms,
-                                         .offset = p->leo,
+                                         .offset = p->items.leo,
                                          .epoch = p->conf.leader_epoch},
                                .record = {.kind = RECORD_PUT,
                                           .key = op->key,
@@ -169,7 +170,7 @@ static uint32_t op_put(struct partition *p, struct batch *b, struct write_op *op
     }
     kvs_buf_init(&keys, p->host, &storage_other);
     if (op->index_count > 0) {
-        rc = explicit_encode(p, op->indexes, op->index_count, &keys, arena, &op->detail);
+        rc = explicit_encode(&p->items, op->indexes, op->index_count, &keys, arena, &op->detail);
     }
     if (rc == 0) {
         v.parts.indexes = v.record.indexes = kvs_buf_slice(&keys);
@@ -188,7 +189,7 @@ static void version_rewrite(const struct partition *p, const struct write_op *op
     v->parts.key = op->key;
     v->parts.partition_key = op->partition_key;
     v->parts.value = value;
-    v->parts.offset = p->leo;
+    v->parts.offset = p->items.leo;
     v->parts.epoch = p->conf.leader_epoch;
     v->record = (struct record){.kind = RECORD_PUT,
                                 .key = op->key,
@@ -221,7 +222,7 @@ static uint32_t op_add(struct partition *p, struct batch *b, struct write_op *op
     uint32_t result;
 
     if (it != NULL) {
-        version_parts(p, it, &v.parts, room);
+        version_parts(&p->items, it, &v.parts, room);
     }
     if ((it != NULL && kvs_i64_parse(v.parts.value, &sum) != 0) ||
         __builtin_add_overflow(sum, op->number, &sum)) {
@@ -250,7 +251,7 @@ static uint32_t op_delete(struct partition *p, struct batch *b, struct write_op 
         .parts = {.key = op->key,
                   .partition_key = op->partition_key,
                   .tombstone = 1,
-                  .offset = p->leo,
+                  .offset = p->items.leo,
                   .epoch = p->conf.leader_epoch},
         .record = {.kind = RECORD_DELETE, .key = op->key, .partition_key = own_partition_key(op)}};
 
@@ -267,9 +268,9 @@ static uint32_t op_touch(struct partition *p, struct batch *b, struct write_op *
                                           .expires_at_ms = op->expires_at_ms}};
     char room[KVS_KEY_SIZE_MAX];
 
-    version_parts(p, it, &v.parts, room);
+    version_parts(&p->items, it, &v.parts, room);
     v.parts.expires_at_ms = op->expires_at_ms;
-    v.parts.offset = p->leo;
+    v.parts.offset = p->items.leo;
     v.parts.epoch = p->conf.leader_epoch;
     return commit_version(p, b, op, &v, NULL);
 }
@@ -353,16 +354,16 @@ static uint32_t op_get(struct partition *p, const struct write_batch *wb, struct
     struct kvs_arena *arena = wb->arena;
     struct item_view *v = &op->got, item;
     struct indexes_copy copy = {.arena = arena, .end = &v->indexes};
-    struct key_visit visit = {p, index_copy, &copy, .skips_compound = 1};
+    struct key_visit visit = {&p->items, index_copy, &copy, .skips_compound = 1};
     char room[KVS_KEY_SIZE_MAX];
     uint32_t refusal;
 
-    item_view_fill(p, it, &item, room);
+    item_view_fill(&p->items, it, &item, room);
     refusal = value_return(p, wb, op, selected.ptr != NULL ? selected : item.value);
     if (refusal != WRITE_NONE) {
         return refusal;
     }
-    p->work += v->value.len / WRITE_WORK_SIZE;
+    p->items.work += v->value.len / WRITE_WORK_SIZE;
     if (op->unread != NULL) {
         op->version = item.version; /* for op_is_unchanged */
     }
@@ -398,7 +399,7 @@ static uint32_t patch_admit(struct partition *p, const struct write_batch *wb,
     } else if (verdict != GRANTED && verdict != WAIT) {
         return WRITE_OVER_MEMORY;
     }
-    if (disk_is_full(p)) {
+    if (disk_is_full(&p->log)) {
         return WRITE_NO_SPACE;
     }
     if (over_limits(p, &put, it) && !(partition_may_evict(p) && size <= l->max_bytes)) {
@@ -418,7 +419,7 @@ static uint32_t op_patch(struct partition *p, struct batch *b, struct write_batc
     uint32_t result;
 
     if (it != NULL) {
-        version_parts(p, it, &v.parts, room);
+        version_parts(&p->items, it, &v.parts, room);
     }
     if (op->sets_expiry) {
         v.parts.expires_at_ms = op->expires_at_ms;
@@ -448,7 +449,7 @@ uint32_t op_write(struct partition *p, struct batch *b, struct write_op *op, str
     if (op->kind == WRITE_DELETE) {
         return op_delete(p, b, op);
     }
-    if (disk_is_full(p)) {
+    if (disk_is_full(&p->log)) {
         return WRITE_NO_SPACE;
     }
     return op->kind == WRITE_PUT ? op_put(p, b, op, it, NULL, arena) : op_touch(p, b, op, it);
@@ -466,7 +467,7 @@ static uint32_t op_apply(struct partition *p, struct batch *b, const struct writ
         if (!shrinks || wb->verdict != ONLY_SMALLER) {
             return WRITE_OVER_MEMORY;
         }
-        return disk_is_full(p) ? WRITE_NO_SPACE : op_put(p, b, op, it, it, wb->arena);
+        return disk_is_full(&p->log) ? WRITE_NO_SPACE : op_put(p, b, op, it, it, wb->arena);
     }
     if (op->kind == WRITE_CHECK) {
         return WRITE_CHECKED;
@@ -475,7 +476,7 @@ static uint32_t op_apply(struct partition *p, struct batch *b, const struct writ
         change_count(p, it);
     }
     if (op->kind == WRITE_ADD) {
-        return disk_is_full(p) ? WRITE_NO_SPACE : op_add(p, b, op, it, wb->arena);
+        return disk_is_full(&p->log) ? WRITE_NO_SPACE : op_add(p, b, op, it, wb->arena);
     }
     if (it == NULL && !adds) {
         return WRITE_NOT_FOUND;
@@ -581,7 +582,7 @@ uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write
 int op_is_unchanged(struct partition *p, const struct write_op *op)
 {
     const struct item *it = op_present(p, op, kvs_now_ms(p->host));
-    struct version version = it == NULL ? (struct version){0} : item_version(p, it);
+    struct version version = it == NULL ? (struct version){0} : item_version(&p->items, it);
 
     return it != NULL && version.epoch == op->version.epoch && version.offset == op->version.offset;
 }

@@ -2,12 +2,12 @@
  *
  * Cursors through the entries of one partition key: those in a twin, and those of its namesake. See
  * items/twins.c. */
-#include "partition_private.h"
+#include "operations/operations.h"
 
 void twin_seek(struct partition_cursor *c, struct kvs_slice from, uint32_t mode)
 {
     struct kvs_index_map *twin =
-        c->secondary == 0 ? c->p->twin : secondary_find(c->p, c->secondary)->twin;
+        c->secondary == 0 ? c->p->items.twin : secondary_find(&c->p->items, c->secondary)->twin;
     char key[TAG_SIZE + KVS_INDEX_MAP_KEY_MAX];
     size_t len = TAG_SIZE + from.len;
 
@@ -55,7 +55,8 @@ static void nearest_offer(struct nearest *n, void *entry)
 static int nearest_visit(void *nearest, struct secondary *s, struct kvs_slice encoded)
 {
     struct nearest *n = nearest;
-    void *e = s->def.id == n->c->secondary ? secondary_entry(n->c->p, s, n->name, encoded) : NULL;
+    void *e =
+        s->def.id == n->c->secondary ? secondary_entry(&n->c->p->items, s, n->name, encoded) : NULL;
 
     if (e != NULL) {
         nearest_offer(n, e);
@@ -68,13 +69,13 @@ void namesake_seek(struct partition_cursor *c, struct kvs_slice from, uint32_t m
     char room[NAME_SIZE_MAX];
     struct nearest n = {c, name_make(c->owner, kvs_slice(NULL, 0), room), from,
                         mode == KVS_INDEX_GE || mode == KVS_INDEX_LE};
-    struct item *it = c->p->conf.index->get(c->p->index, n.name);
+    struct item *it = c->p->conf.index->get(c->p->items.index, n.name);
 
     c->at.entry = NULL;
     if (it != NULL && c->secondary == 0) {
         nearest_offer(&n, it);
     }
-    for (; it != NULL && c->secondary != 0; it = version_older(c->p, it)) {
-        (void)secondaries_each(c->p, it, nearest_visit, &n);
+    for (; it != NULL && c->secondary != 0; it = version_older(&c->p->items, it)) {
+        (void)secondaries_each(&c->p->items, it, nearest_visit, &n);
     }
 }

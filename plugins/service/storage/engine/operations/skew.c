@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "partition_private.h"
+#include "operations/operations.h"
 #include "redis_slots.h"
 
 #define NAMED_SIZE_MAX 40u
@@ -93,7 +93,7 @@ static enum walk_next visit(void *arg, struct item *newest)
     uint32_t group;
 
     l->count++;
-    item_view_fill(l->p, newest, &item, room);
+    item_view_fill(&l->p->items, newest, &item, room);
     group = group_of(l->p, item.partition_key);
     if (group == k->group) {
         k->group_bytes += bytes;
@@ -121,7 +121,7 @@ int partition_skew(struct partition *p, struct skew *k, uint32_t max)
         k->has_begun = 1;
         item_walk_reset(&p->skew_walk);
     }
-    if (item_walk_step(p, &p->skew_walk, UINT32_MAX, visit, &l) != 1) {
+    if (item_walk_step(&p->items, &p->skew_walk, UINT32_MAX, visit, &l) != 1) {
         return 0;
     }
     item_walk_reset(&p->skew_walk);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * Executes batches of operations and remembers their results; see partition_private.h. */
+ * Executes batches of operations and remembers their results. */
 #include "kvs/method.h"
 #include "operations/draft.h"
-#include "partition_private.h"
+#include "operations/operations.h"
 
 #define ENTRIES_STEP (256u << 10)
 
@@ -70,7 +70,7 @@ static void undo(struct partition *p, struct batch *b, struct write_batch *wb, u
 {
     b->buf.len = len;
     b->append.count = count;
-    roll_back(p, leo);
+    roll_back(&p->log, leo);
     fail_others(wb);
 }
 
@@ -167,11 +167,11 @@ static int must_come_again(const struct write_batch *wb, const struct write_op *
  * entries in indexes have grown. *checked: their size when it last asked. */
 static int has_outgrown(struct partition *p, uint64_t *checked)
 {
-    if (p->entry_bytes < *checked + ENTRIES_STEP) {
+    if (p->items.entry_bytes < *checked + ENTRIES_STEP) {
         return 0;
     }
-    *checked = p->entry_bytes;
-    partition_post(p);
+    *checked = p->items.entry_bytes;
+    items_post(&p->items);
     return account_ask(p->conf.account, FOR_GROWTH, 0) == REFUSED;
 }
 
@@ -190,7 +190,7 @@ static int has_failed(const struct write_batch *wb, const struct write_op *op)
  * of the first. */
 static int each_op(struct partition *p, struct batch *b, struct write_batch *wb, uint64_t now_ms)
 {
-    uint64_t begun = p->work, checked = p->entry_bytes;
+    uint64_t begun = p->items.work, checked = p->items.entry_bytes;
     int failed = 0;
 
     for (uint32_t i = 0; i < wb->count && !(failed && wb->atomic); i++) {
@@ -213,15 +213,15 @@ static int each_op(struct partition *p, struct batch *b, struct write_batch *wb,
         }
         failed |= has_failed(wb, op);
         access_count(p, op->key, op->partition_key);
-        p->work++;
-        if (wb->atomic && p->work - begun > WRITE_ATOMIC_WORK_MAX) {
+        p->items.work++;
+        if (wb->atomic && p->items.work - begun > WRITE_ATOMIC_WORK_MAX) {
             return KVS_ETOOBIG;
         }
-        if (!wb->atomic && wb->work != NULL && p->work - begun >= *wb->work) {
+        if (!wb->atomic && wb->work != NULL && p->items.work - begun >= *wb->work) {
             write_end_behind(wb, i + 1);
         }
     }
-    spend(wb, p->work - begun);
+    spend(wb, p->items.work - begun);
     return failed;
 }
 
@@ -250,8 +250,8 @@ static void end_cover(struct write_batch *wb)
 
 static int run_ops(struct partition *p, struct batch *b, struct write_batch *wb, uint64_t now_ms)
 {
-    uint64_t leo = p->leo;
-    uint64_t begun = p->work;
+    uint64_t leo = p->items.leo;
+    uint64_t begun = p->items.work;
     size_t len = b->buf.len;
     uint32_t count = b->append.count;
     int rc = each_op(p, b, wb, now_ms);
@@ -260,18 +260,18 @@ static int run_ops(struct partition *p, struct batch *b, struct write_batch *wb,
         undo(p, b, wb, leo, len, count);
         return rc;
     }
-    p->written += p->work - begun;
+    p->log.written += p->items.work - begun;
     end_cover(wb);
     if (rc != 0 && wb->atomic) {
         undo(p, b, wb, leo, len, count);
     }
     if (wb->idempotency_key.ptr != NULL && (decided(wb) || wb->more) &&
-        remember(p, b, wb, p->leo == leo) != 0) {
+        remember(p, b, wb, p->items.leo == leo) != 0) {
         undo(p, b, wb, leo, len, count);
         return KVS_ENOMEM;
     }
     event_write_kept(p, leo);
-    wb->is_read = p->leo == leo;
+    wb->is_read = p->items.leo == leo;
     return 0;
 }
 
@@ -287,8 +287,8 @@ static int read_ops(struct partition *p, struct write_batch *wb)
     if (rc != 0 && wb->atomic) {
         fail_others(wb);
     }
-    rc = confirm_batch(p, wb);
-    return rc != 0 && partition_too_few(p) ? KVS_ENOREPLICAS : rc;
+    rc = confirm_batch(&p->log, wb);
+    return rc != 0 && log_has_too_few(&p->log) ? KVS_ENOREPLICAS : rc;
 }
 
 /* J12: whether it is a repeated patch whose selection was too large to be remembered. */
@@ -372,12 +372,12 @@ static int rest_mark(struct write_batch *wb)
 /* This follows `remember`, which must not store what only a replay reports. */
 static void settled_replay(struct partition *p, struct write_batch *wb)
 {
-    uint64_t begun = p->work;
+    uint64_t begun = p->items.work;
 
     for (struct write_op *op = wb->ops; op < wb->ops + wb->count; op++) {
         if (op->is_settled) {
             wb->replayed = 1;
-            (void)op_replay(p, wb, op, p->work - begun <= WRITE_ATOMIC_WORK_MAX);
+            (void)op_replay(p, wb, op, p->items.work - begun <= WRITE_ATOMIC_WORK_MAX);
             wb->replayed = op->is_settled = 0;
         }
     }
@@ -386,7 +386,7 @@ static void settled_replay(struct partition *p, struct write_batch *wb)
 static int replay_answer(struct partition *p, struct write_batch *wb)
 {
     struct answer *a = wb->idempotency_key.ptr == NULL ? NULL : answer_find(p, wb->idempotency_key);
-    uint64_t begun = p->work;
+    uint64_t begun = p->items.work;
     uint32_t reads = 0;
     int rc;
 
@@ -405,17 +405,17 @@ static int replay_answer(struct partition *p, struct write_batch *wb)
     if (rc == 0) {
         for (uint32_t i = 0; i < wb->count; i++) {
             /* Items may have grown, so that their selections would block the loop. */
-            reads +=
-                (uint32_t)op_replay(p, wb, &wb->ops[i], p->work - begun <= WRITE_ATOMIC_WORK_MAX);
+            reads += (uint32_t)op_replay(p, wb, &wb->ops[i],
+                                         p->items.work - begun <= WRITE_ATOMIC_WORK_MAX);
             unread_note(&wb->ops[i]);
         }
-        spend(wb, p->work - begun);
-        if (reads == 0 && a->offset < p->hw) {
+        spend(wb, p->items.work - begun);
+        if (reads == 0 && a->offset < p->items.hw) {
             wb->cb(wb, 0); /* a committed result is valid, whichever replica leads now */
             return 1;
         }
         wb->is_read = 1;
-        rc = wait_or_answer(p, wb);
+        rc = wait_or_answer(&p->log, wb);
         return rc != 0 ? rc : 1;
     }
     return rc;
@@ -423,7 +423,7 @@ static int replay_answer(struct partition *p, struct write_batch *wb)
 
 int expires_meanwhile(const struct partition *p, const struct item *it, uint64_t now_ms)
 {
-    return is_new_leader(p) && item_expired(it, now_ms + WRITE_WAIT_MS);
+    return is_new_leader(&p->log) && item_expired(it, now_ms + WRITE_WAIT_MS);
 }
 
 static int any_expires_meanwhile(struct partition *p, const struct write_batch *wb)
@@ -442,15 +442,15 @@ static int any_expires_meanwhile(struct partition *p, const struct write_batch *
 
 static int write_is_admitted(const struct partition *p, const struct write_batch *wb)
 {
-    if (p->refuse_all && wb->acks == 2) {
+    if (p->log.refuse_all && wb->acks == 2) {
         return KVS_ENOREPLICAS; /* R2 */
     }
-    return wb->acks == 0 && disk_is_behind(p) ? KVS_EBUSY : 0;
+    return wb->acks == 0 && disk_is_behind(&p->log) ? KVS_EBUSY : 0;
 }
 
 static int is_removable(struct partition *p, const struct write_op *op, uint64_t now_ms)
 {
-    const struct item *it = newest_version(p, op->key, op->partition_key);
+    const struct item *it = newest_version(&p->items, op->key, op->partition_key);
 
     return it != NULL && (it->flags & ITEM_TOMBSTONE) == 0 && item_expired(it, now_ms) &&
            !item_is_held(p, it);
@@ -473,8 +473,8 @@ static int replaced_expire(struct partition *p, const struct write_batch *wb, ui
         if (b == NULL) {
             rc = KVS_ENOMEM;
         } else if (is_removable(p, op, now_ms)) {
-            rc = item_remove(p, b, newest_version(p, op->key, op->partition_key));
-            p->expirations += rc == 0;
+            rc = item_remove(p, b, newest_version(&p->items, op->key, op->partition_key));
+            p->counts.expirations += rc == 0;
             has_removed = 1;
         }
     }
@@ -490,7 +490,7 @@ static int write_open(struct partition *p, struct write_batch *wb, uint64_t now_
 {
     uint64_t bytes;
 
-    if (is_new_leader(p) && any_expires_meanwhile(p, wb)) {
+    if (is_new_leader(&p->log) && any_expires_meanwhile(p, wb)) {
         return KVS_ECONFLICT;
     }
     bytes = bytes_needed(wb);
@@ -503,7 +503,7 @@ static int write_open(struct partition *p, struct write_batch *wb, uint64_t now_
     if (p->conf.limits.evicts) {
         room_make(p, wb);
     }
-    *ret_b = skip_told(p) != 0 ? NULL : batch_open(p, bytes);
+    *ret_b = skip_told(&p->log) != 0 ? NULL : batch_open(&p->log, bytes);
     return *ret_b == NULL ? KVS_ENOMEM : 0;
 }
 
@@ -511,25 +511,25 @@ void draft_undo(struct partition *p, const struct draft *d)
 {
     d->batch->buf.len = d->len;
     d->batch->append.count = d->count;
-    roll_back(p, d->leo);
+    roll_back(&p->log, d->leo);
 }
 
 int draft_begin(struct partition *p, struct write_batch *wb, struct draft *ret_d)
 {
-    uint64_t begun = p->work, now_ms = kvs_now_ms(p->host);
+    uint64_t begun = p->items.work, now_ms = kvs_now_ms(p->host);
     struct batch *b;
-    int rc = write_is_possible(p);
+    int rc = write_is_possible(&p->log);
 
     wb->atomic = 1;
     rc = rc != 0 ? rc : write_is_admitted(p, wb);
     rc = rc != 0 ? rc : write_open(p, wb, now_ms, &b);
     if (rc != 0) {
-        post_growth(p);
+        post_growth(&p->items);
         return rc;
     }
-    *ret_d = (struct draft){b, p->leo, b->buf.len, b->append.count};
+    *ret_d = (struct draft){b, p->items.leo, b->buf.len, b->append.count};
     rc = ops_run(p, b, wb, now_ms);
-    p->written += p->work - begun;
+    p->log.written += p->items.work - begun;
     if (rc != 0) {
         draft_undo(p, ret_d);
     }
@@ -547,13 +547,13 @@ int partition_write(struct partition *p, struct write_batch *wb)
     uint64_t now_ms;
     int rc;
 
-    if (p->closing) {
+    if (p->log.closing) {
         return KVS_ECANCELED;
     }
-    if (p->failed != 0 && !wb->reads) {
-        return p->failed;
+    if (p->log.failed != 0 && !wb->reads) {
+        return p->log.failed;
     }
-    if (!takes_writes(p)) {
+    if (!takes_writes(&p->log)) {
         return KVS_ENOTLEADER;
     }
     for (uint32_t i = 0; i < wb->count; i++) {
@@ -582,6 +582,6 @@ int partition_write(struct partition *p, struct write_batch *wb)
     if (rc == 0) {
         settled_replay(p, wb);
     }
-    post_growth(p);
-    return rc != 0 ? rc : wait_or_answer(p, wb);
+    post_growth(&p->items);
+    return rc != 0 ? rc : wait_or_answer(&p->log, wb);
 }

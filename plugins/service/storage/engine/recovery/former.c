@@ -7,7 +7,7 @@
  * note the partition key that each key had at that time.
  *
  * The notes are freed when the recovery ends. Later records name their partition keys. */
-#include "partition_private.h"
+#include "recovery/recovery.h"
 
 struct former {
     uint16_t key_len, partition_key_len;
@@ -37,26 +37,28 @@ static int free_visit(void *arg, void *entry)
 
 void former_free(struct partition *p)
 {
-    if (p->former != NULL) {
-        (void)p->conf.index->each(p->former, free_visit, p);
-        p->conf.index->map_free(p->former);
-        p->former = NULL;
+    if (p->recovery.former != NULL) {
+        (void)p->conf.index->each(p->recovery.former, free_visit, p);
+        p->conf.index->map_free(p->recovery.former);
+        p->recovery.former = NULL;
     }
 }
 
 static struct kvs_slice noted_partition_key(const struct partition *p, struct kvs_slice key)
 {
-    const struct former *f = p->former == NULL ? NULL : p->conf.index->get(p->former, key);
+    const struct former *f =
+        p->recovery.former == NULL ? NULL : p->conf.index->get(p->recovery.former, key);
 
     return f == NULL ? kvs_slice(NULL, 0) : kvs_slice(f->data + f->key_len, f->partition_key_len);
 }
 
 static void note_delete(struct partition *p, struct kvs_slice key)
 {
-    struct former *f = p->former == NULL ? NULL : p->conf.index->get(p->former, key);
+    struct former *f =
+        p->recovery.former == NULL ? NULL : p->conf.index->get(p->recovery.former, key);
 
     if (f != NULL) {
-        (void)p->conf.index->del(p->former, key);
+        (void)p->conf.index->del(p->recovery.former, key);
         kvs_free(p->host, &storage_other, f, former_size(f));
     }
 }
@@ -68,7 +70,8 @@ static int note_put(struct partition *p, struct kvs_slice key, struct kvs_slice 
     struct former *f;
     void *old = NULL;
 
-    if (p->former == NULL && p->conf.index->map_new(p->conf.index_self, &conf, &p->former) != 0) {
+    if (p->recovery.former == NULL &&
+        p->conf.index->map_new(p->conf.index_self, &conf, &p->recovery.former) != 0) {
         return KVS_ENOMEM;
     }
     f = kvs_alloc(p->host, &storage_other, size);
@@ -79,7 +82,7 @@ static int note_put(struct partition *p, struct kvs_slice key, struct kvs_slice 
     f->partition_key_len = (uint16_t)partition_key.len;
     memcpy(f->data, key.ptr, key.len);
     memcpy(f->data + key.len, partition_key.ptr, partition_key.len);
-    if (p->conf.index->put(p->former, f, &old) != 0) {
+    if (p->conf.index->put(p->recovery.former, f, &old) != 0) {
         kvs_free(p->host, &storage_other, f, size);
         return KVS_ENOMEM;
     }

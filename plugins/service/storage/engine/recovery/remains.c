@@ -5,10 +5,9 @@
  *
  * An ordered table is written in the order of its names. So each gap is a range of names, between
  * the last item before it and the first one after it. */
-#include "remains.h"
+#include "recovery/recovery.h"
 
 #include "features/procedures/calls.h"
-#include "replay.h"
 
 #define NAMED_BYTES_MAX (64u << 10)
 
@@ -30,16 +29,16 @@ static int no_memory(struct kvs_error *err)
 
 const struct loss *partition_loss(const struct partition *p)
 {
-    return p->remains == NULL ? NULL : &p->remains->loss;
+    return p->recovery.remains == NULL ? NULL : &p->recovery.remains->loss;
 }
 
 void remains_free(struct partition *p)
 {
-    if (p->remains != NULL) {
-        kvs_buf_fini(&p->remains->gaps);
-        kvs_buf_fini(&p->remains->loss.removed);
-        kvs_free(p->host, &storage_other, p->remains, sizeof *p->remains);
-        p->remains = NULL;
+    if (p->recovery.remains != NULL) {
+        kvs_buf_fini(&p->recovery.remains->gaps);
+        kvs_buf_fini(&p->recovery.remains->loss.removed);
+        kvs_free(p->host, &storage_other, p->recovery.remains, sizeof *p->recovery.remains);
+        p->recovery.remains = NULL;
     }
 }
 
@@ -61,18 +60,18 @@ static struct kvs_slice name_near(const struct partition *p, struct kvs_slice na
     struct kvs_index_cursor at = {0};
 
     if (p->conf.index->seek != NULL) {
-        p->conf.index->seek(p->index, name, how, &at);
+        p->conf.index->seek(p->items.index, name, how, &at);
     }
     return at.entry == NULL ? kvs_slice("", 0) : item_name(at.entry);
 }
 
 int partition_recover_gap(struct partition *p, uint64_t bytes, struct kvs_error *err)
 {
-    struct remains *r = p->remains;
+    struct remains *r = p->recovery.remains;
     char highest[NAME_SIZE_MAX];
 
     if (r == NULL) {
-        r = p->remains = kvs_xcalloc(p->host, &storage_other, sizeof *r);
+        r = p->recovery.remains = kvs_xcalloc(p->host, &storage_other, sizeof *r);
         r->p = p;
         kvs_buf_init(&r->gaps, p->host, &storage_other);
         kvs_buf_init(&r->loss.removed, p->host, &storage_other);
@@ -88,16 +87,16 @@ int partition_recover_gap(struct partition *p, uint64_t bytes, struct kvs_error 
 
 void remains_begin(struct partition *p, const struct kvs_snapshot_info *info)
 {
-    p->remains->has_begun = 1;
-    p->remains->loss.item_count = info->item_count;
-    p->recover_former = 0; /* its `meta` is lost, not empty */
+    p->recovery.remains->has_begun = 1;
+    p->recovery.remains->loss.item_count = info->item_count;
+    p->recovery.is_former = 0; /* its `meta` is lost, not empty */
 }
 
 int remains_end(struct partition *p, struct kvs_error *err)
 {
-    struct remains *r = p->remains;
+    struct remains *r = p->recovery.remains;
     struct kvs_reader in = kvs_read_begin(kvs_buf_slice(&r->gaps));
-    uint64_t count = p->conf.index->count(p->index);
+    uint64_t count = p->conf.index->count(p->items.index);
     struct kvs_buf ranges;
 
     kvs_buf_init(&ranges, p->host, &storage_other);
@@ -124,7 +123,7 @@ static int remains_seek(struct kvs_remains *told, struct kvs_slice key, uint32_t
     char room[NAME_SIZE_MAX];
 
     r->p->conf.index->seek(
-        r->p->index, key.len == 0 ? key : name_make(key, kvs_slice(NULL, 0), room),
+        r->p->items.index, key.len == 0 ? key : name_make(key, kvs_slice(NULL, 0), room),
         (how & KVS_WALK_AFTER) != 0 && key.len > 0 ? KVS_INDEX_GT : KVS_INDEX_GE, &at);
     for (; at.entry != NULL; r->p->conf.index->next(&at)) {
         const struct item *it = at.entry;
@@ -159,10 +158,10 @@ static int remains_may_lack(struct kvs_remains *told, struct kvs_slice prefix)
 /* The change gets the version of the last record. */
 static int apply(struct partition *p, const struct record *r)
 {
-    uint64_t leo = p->leo;
-    int rc = replay_committed(p, r, partition_last_epoch(p), leo - 1, NULL);
+    uint64_t leo = p->items.leo;
+    int rc = replay_committed(p, r, log_last_epoch(&p->log), leo - 1, NULL);
 
-    offsets_reset(p, leo);
+    offsets_reset(&p->items, leo);
     return rc;
 }
 
@@ -206,34 +205,38 @@ static int procedures_mend(struct partition *p)
     void *self;
     int rc = 0;
 
-    p->remains->told = (struct kvs_remains){sizeof p->remains->told, 0,           remains_seek,
-                                            remains_may_lack,        remains_put, remains_remove};
+    p->recovery.remains->told = (struct kvs_remains){sizeof p->recovery.remains->told,
+                                                     0,
+                                                     remains_seek,
+                                                     remains_may_lack,
+                                                     remains_put,
+                                                     remains_remove};
     for (uint32_t i = 0; rc == 0 && p->conf.index->seek != NULL &&
                          p->host->each(p->host->ctx, KVS_KIND_PROCEDURE, i, NULL, &ops, &self) == 0;
          i++) {
         const struct kvs_procedure_ops *one = ops;
 
-        rc = one->mend != NULL ? one->mend(self, &p->remains->told) : 0;
+        rc = one->mend != NULL ? one->mend(self, &p->recovery.remains->told) : 0;
     }
     return rc;
 }
 
 int partition_mend(struct partition *p, struct kvs_error *err)
 {
-    uint64_t begin = unit_begin(p, p->leo);
+    uint64_t begin = unit_begin(&p->log, p->items.leo);
 
-    if (unit_is_open(p) && begin >= p->hw) {
-        unit_abandon(p, begin);
-        p->cut.is_owed = 0; /* partition_salvage truncates the journal there */
+    if (unit_is_open(&p->log) && begin >= p->items.hw) {
+        unit_abandon(&p->log, begin);
+        p->log.cut.is_owed = 0; /* partition_salvage truncates the journal there */
     }
-    units_truncate(p, 0);
-    offsets_commit(p, p->leo);
-    purge_all(p);
+    units_truncate(&p->log, 0);
+    offsets_commit(&p->items, p->items.leo);
+    purge_all(&p->log);
     if (procedures_mend(p) != 0) {
         return no_memory(err);
     }
-    partition_post(p);
-    p->epoch_count = 0;
-    p->recover_end = p->recover_end > p->leo ? p->recover_end : p->leo + 1;
+    items_post(&p->items);
+    p->log.epoch_count = 0;
+    p->log.recover_end = p->log.recover_end > p->items.leo ? p->log.recover_end : p->items.leo + 1;
     return 0;
 }

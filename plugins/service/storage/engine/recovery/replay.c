@@ -13,10 +13,8 @@
  * or REPLY per remembered response, and a REPLY for the floor of each sender. The first snapshot of
  * a child ends with a NOOP, up to which it needs its log (S3). A NOOP with an origin has only the
  * time of the latest transaction (T12). */
-#include "replay.h"
 
-#include "partition_private.h"
-#include "remains.h"
+#include "recovery/recovery.h"
 
 static int damaged(struct kvs_error *err, const char *what)
 {
@@ -27,10 +25,11 @@ static int damaged(struct kvs_error *err, const char *what)
  * record. */
 static struct kvs_slice superseded_take(struct partition *p, struct kvs_slice meta)
 {
-    if (meta.len % 12 == sizeof p->superseded_end) {
-        meta.len -= sizeof p->superseded_end;
-        p->superseded_end = p->remains != NULL ? 0 : kvs_get_u64(meta.ptr + meta.len);
-        p->recover_end = p->superseded_end > p->recover_end ? p->superseded_end : p->recover_end;
+    if (meta.len % 12 == sizeof p->log.superseded_end) {
+        meta.len -= sizeof p->log.superseded_end;
+        p->log.superseded_end = p->recovery.remains != NULL ? 0 : kvs_get_u64(meta.ptr + meta.len);
+        p->log.recover_end =
+            p->log.superseded_end > p->log.recover_end ? p->log.superseded_end : p->log.recover_end;
     }
     return meta;
 }
@@ -41,18 +40,18 @@ int partition_recover_begin(struct partition *p, const struct kvs_snapshot_info 
     struct kvs_slice epochs;
     int rc;
 
-    if (p->conf.index->count(p->index) != 0) {
+    if (p->conf.index->count(p->items.index) != 0) {
         return kvs_err(err, KVS_ESTATE, "recover: two snapshots for one partition");
     }
     epochs = superseded_take(p, info->meta);
-    p->snapshot_offset = info->offset;
-    p->recover_epoch = info->leader_epoch;
+    p->recovery.snapshot_offset = info->offset;
+    p->recovery.epoch = info->leader_epoch;
     /* Snapshots of format 1 had no epochs, so their `meta` is empty. */
-    p->recover_former = info->offset > 0 && info->meta.len == 0;
-    if (p->remains != NULL) {
+    p->recovery.is_former = info->offset > 0 && info->meta.len == 0;
+    if (p->recovery.remains != NULL) {
         remains_begin(p, info);
     }
-    rc = epochs_decode(p, epochs);
+    rc = epochs_decode(&p->log, epochs);
     return rc == 0            ? 0
            : rc == KVS_ENOMEM ? kvs_err(err, rc, "recover: out of memory")
                               : damaged(err, "the epoch history of a snapshot is damaged");
@@ -70,13 +69,13 @@ int replay_committed(struct partition *p, const struct record *r, uint32_t epoch
 {
     int rc;
 
-    offsets_reset(p, REPLAY_POSITION); /* nothing precedes the record there */
+    offsets_reset(&p->items, REPLAY_POSITION); /* nothing precedes the record there */
     rc = record_apply(p, r, epoch, offset, err);
     if (rc == 0) {
-        offsets_commit(p, p->leo);
-        purge_all(p);
+        offsets_commit(&p->items, p->items.leo);
+        purge_all(&p->log);
     }
-    offsets_reset(p, offset + (rc == 0));
+    offsets_reset(&p->items, offset + (rc == 0));
     return rc;
 }
 
@@ -134,11 +133,11 @@ static int replay_block(struct partition *p, struct kvs_slice raw, struct kvs_er
         if (r.kind == RECORD_TRACES) {
             rc = replay_traces(p, &r, err);
         } else if (r.kind == RECORD_NOOP && r.origin.time_ms != 0) {
-            times_note(p, &r.origin);
+            times_note(&p->log, &r.origin);
             rc = 0;
         } else {
-            p->recover_end = offset >= p->recover_end ? offset + 1 : p->recover_end;
-            rc = replay_any(p, &r, (int)p->recover_former, (uint32_t)epoch, offset, err);
+            p->log.recover_end = offset >= p->log.recover_end ? offset + 1 : p->log.recover_end;
+            rc = replay_any(p, &r, (int)p->recovery.is_former, (uint32_t)epoch, offset, err);
         }
         if (rc != 0) {
             return rc;
@@ -151,14 +150,14 @@ int partition_recover_block(struct partition *p, struct kvs_slice raw, struct kv
 {
     int rc = replay_block(p, raw, err);
 
-    partition_post(p);
+    items_post(&p->items);
     return rc;
 }
 
 int partition_recover_end(struct partition *p, struct kvs_error *err)
 {
-    offsets_reset(p, p->snapshot_offset);
-    return p->remains == NULL ? 0 : remains_end(p, err);
+    offsets_reset(&p->items, p->recovery.snapshot_offset);
+    return p->recovery.remains == NULL ? 0 : remains_end(p, err);
 }
 
 /* Looks up the keys of the next few records together, so that their cache misses overlap. */
@@ -179,14 +178,14 @@ static void records_foresee(const struct partition *p, struct kvs_slice raw)
         }
     }
     if (n > 1) {
-        p->conf.index->get_many(p->index, names, n, found);
+        p->conf.index->get_many(p->items.index, names, n, found);
     }
 }
 
 static int is_worth_foreseeing(const struct partition *p, const struct kvs_batch_header *h)
 {
-    return h->count > 2 && p->item_count > CACHED_MAX && h->base_offset >= p->superseded_end &&
-           p->conf.index->get_many != NULL;
+    return h->count > 2 && p->items.item_count > CACHED_MAX &&
+           h->base_offset >= p->log.superseded_end && p->conf.index->get_many != NULL;
 }
 
 int replay_records(struct partition *p, const struct kvs_batch_header *h, struct kvs_slice raw,
@@ -194,19 +193,19 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
 {
     int rc = 0, former = (h->flags & KVS_BATCH_FORMAT_1) != 0;
     uint32_t is_continued = (h->flags & KVS_BATCH_CONTINUED) != 0;
-    int is_pending = p->conf.replicated || is_continued || unit_is_open(p);
+    int is_pending = p->conf.replicated || is_continued || unit_is_open(&p->log);
     int foresees = is_worth_foreseeing(p, h);
-    uint64_t first = p->leo;
+    uint64_t first = p->items.leo;
 
     *ret_adds = 0;
-    if (former && p->purged < p->leo) {
+    if (former && p->items.purged < p->items.leo) {
         return undecodable(err, "a batch of journal format 1 that follows newer ones");
     }
     /* If the snapshot has a part of a unit, all of it is committed, and the replica needs all. */
-    if (h->base_offset < p->recover_end && (is_continued || unit_is_open(p))) {
+    if (h->base_offset < p->log.recover_end && (is_continued || unit_is_open(&p->log))) {
         uint64_t end = h->base_offset + h->count + is_continued;
 
-        p->recover_end = end > p->recover_end ? end : p->recover_end;
+        p->log.recover_end = end > p->log.recover_end ? end : p->log.recover_end;
     }
     for (uint32_t i = 0; i < h->count && rc == 0; i++) {
         uint64_t offset = h->base_offset + i;
@@ -222,9 +221,9 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
         if (offset < first) {
             continue;
         }
-        if (offset < p->superseded_end && !former) {
-            offsets_reset(p, offset + 1);
-        } else if (is_pending && offset >= p->recover_end && !former) {
+        if (offset < p->log.superseded_end && !former) {
+            offsets_reset(&p->items, offset + 1);
+        } else if (is_pending && offset >= p->log.recover_end && !former) {
             rc = record_apply(p, &r, h->leader_epoch, offset, err);
         } else {
             rc = replay_any(p, &r, former, h->leader_epoch, offset, err);
@@ -238,9 +237,9 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
 
 static void recover_commit(struct partition *p, uint64_t hw)
 {
-    offsets_commit(p, hw > p->hw ? hw : p->hw);
-    units_committed(p);
-    purge_all(p);
+    offsets_commit(&p->items, hw > p->items.hw ? hw : p->items.hw);
+    units_committed(&p->log);
+    purge_all(&p->log);
 }
 
 /* The high watermark of the leader when it sealed this batch, or 0. */
@@ -258,36 +257,36 @@ int partition_recover_batch(struct partition *p, const struct kvs_batch_header *
     char *owned;
     int rc;
 
-    if (h->base_offset > p->leo) {
+    if (h->base_offset > p->items.leo) {
         return kvs_err(err, KVS_ECORRUPT,
                        "partition %u of the table with id %u: records %llu to %llu are missing "
                        "from the journal",
                        (uint32_t)p->conf.stream, (uint32_t)(p->conf.stream >> 32),
-                       (unsigned long long)p->leo, (unsigned long long)h->base_offset - 1);
+                       (unsigned long long)p->items.leo, (unsigned long long)h->base_offset - 1);
     }
     if (h->base_offset + h->count >= REPLAY_POSITION) {
         return damaged(err, "the offset of a batch is out of range");
     }
-    if (h->base_offset + h->count <= p->leo) {
+    if (h->base_offset + h->count <= p->items.leo) {
         return 0;
     }
-    if (epoch_note(p, h->leader_epoch, h->base_offset) != 0) {
+    if (epoch_note(&p->log, h->leader_epoch, h->base_offset) != 0) {
         return kvs_err(err, KVS_ENOMEM, "recover: out of memory");
     }
-    recover_commit(p, unit_begin(p, committed_before(h)));
-    rc = batch_unpack(p, h, &payload, &owned, err);
+    recover_commit(p, unit_begin(&p->log, committed_before(h)));
+    rc = batch_unpack(&p->log, h, &payload, &owned, err);
     if (rc == 0) {
         rc = replay_records(p, h, payload, &adds, err);
     }
     kvs_free(p->host, &storage_batches, owned, (size_t)h->raw_size + 1);
     if (rc == 0) {
-        p->journaled_bytes += h->total_size;
-        units_note(p, h->base_offset, h->count, h->flags & KVS_BATCH_CONTINUED);
+        p->log.journaled_bytes += h->total_size;
+        units_note(&p->log, h->base_offset, h->count, h->flags & KVS_BATCH_CONTINUED);
     }
-    if (rc == 0 && !p->conf.replicated && !unit_is_open(p)) {
-        recover_commit(p, p->leo);
+    if (rc == 0 && !p->conf.replicated && !unit_is_open(&p->log)) {
+        recover_commit(p, p->items.leo);
     }
-    partition_post(p);
+    items_post(&p->items);
     return rc;
 }
 
@@ -296,18 +295,18 @@ int partition_recover_finish(struct partition *p, struct kvs_error *err)
     former_free(p);
     /* With several replicas, the log may end before the newest record of the snapshot, because the
      * replica was being rebuilt; see partition_readable. */
-    if (p->recover_end > p->leo && !p->conf.replicated) {
+    if (p->log.recover_end > p->items.leo && !p->conf.replicated) {
         return kvs_err(
             err, KVS_ECORRUPT,
             "a snapshot contains record %llu of partition %016llx, but the journal ends at "
             "record %llu. Restore the journal. If that is not possible, move the data "
             "directory away, and restore a backup",
-            (unsigned long long)p->recover_end - 1, (unsigned long long)p->conf.stream,
-            (unsigned long long)p->leo);
+            (unsigned long long)p->log.recover_end - 1, (unsigned long long)p->conf.stream,
+            (unsigned long long)p->items.leo);
     }
-    offsets_set_durable(p, p->leo);
-    if (!p->conf.replicated && unit_is_open(p)) {
-        unit_abandon(p, unit_begin(p, p->leo));
+    offsets_set_durable(&p->items, p->items.leo);
+    if (!p->conf.replicated && unit_is_open(&p->log)) {
+        unit_abandon(&p->log, unit_begin(&p->log, p->items.leo));
     }
     return 0;
 }

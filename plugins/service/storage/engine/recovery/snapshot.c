@@ -6,8 +6,7 @@
  * it, and the journal has the rest. If two blocks are being written, or one with a large
  * item, reading waits for the disk. */
 #include "features/transactions/times.h"
-#include "partition_private.h"
-#include "replay.h"
+#include "recovery/recovery.h"
 
 #define BLOCK_SIZE (256u << 10)
 #define BLOCKS     2u
@@ -55,14 +54,14 @@ static void run_end(struct snapshot_run *run)
     void *arg = run->arg;
     int rc = run->rc;
 
-    p->snapshot = NULL;
+    p->recovery.snapshot = NULL;
     for (uint32_t i = 0; i < BLOCKS; i++) {
         kvs_buf_fini(&run->blocks[i].buf);
     }
     item_walk_reset(&run->walk);
     kvs_free(p->host, &storage_other, run, sizeof *run);
     done(arg, rc);
-    close_check(p);
+    log_unpin(&p->log);
 }
 
 /* ---- blocks ---------------------------------------------------------------------------------- */
@@ -160,9 +159,9 @@ static void put_version(struct kvs_buf *b, uint32_t epoch, uint64_t offset)
 static void put_item(const struct partition *p, struct kvs_buf *b, const struct item *it)
 {
     char room[KVS_KEY_SIZE_MAX];
-    struct record r = version_record(p, it, room);
+    struct record r = version_record(&p->items, it, room);
 
-    put_version(b, item_epoch(&p->item_epochs, it), item_offset(it));
+    put_version(b, item_epoch(&p->items.item_epochs, it), item_offset(it));
     record_put(b, &r);
 }
 
@@ -176,7 +175,7 @@ struct visit {
 static void visit_item(void *arg, void *entry)
 {
     const struct visit *v = arg;
-    const struct item *it = version_stored(v->p, entry);
+    const struct item *it = version_stored(&v->p->items, entry);
 
     if (it != NULL) {
         put_item(v->p, v->b, it);
@@ -194,11 +193,11 @@ static enum walk_next block_fill(void *visit, struct item *newest)
 static void walk_items(struct snapshot_run *run, struct kvs_buf *b)
 {
     struct visit v = {run->p, b};
-    int rc = item_walk_step(run->p, &run->walk, run->slice_items, block_fill, &v);
+    int rc = item_walk_step(&run->p->items, &run->walk, run->slice_items, block_fill, &v);
 
     run->rc = rc < 0 ? rc : 0;
     run->items_done = rc == 1;
-    run->answer = run->items_done ? run->p->answer_oldest : NULL;
+    run->answer = run->items_done ? run->p->answers.oldest : NULL;
 }
 
 static void put_answer(const struct partition *p, struct kvs_buf *b, const struct answer *a)
@@ -252,7 +251,7 @@ static int put_traces(const struct partition *p, struct kvs_buf *b, size_t len_m
     struct record r = {.kind = RECORD_TRACES, .answers = {room, 0}};
 
     while (b->len < len_max && !b->failed) {
-        r.answers.len = p->saves_traces ? traces_save(p, place, room, sizeof room) : 0;
+        r.answers.len = p->answers.saves_traces ? traces_save(p, place, room, sizeof room) : 0;
         if (r.answers.len == 0) {
             return 1;
         }
@@ -298,8 +297,8 @@ static void walk_answers(struct snapshot_run *run, struct kvs_buf *b)
 
 void snapshot_answer_goes(struct partition *p, const struct answer *a)
 {
-    if (p->snapshot != NULL && p->snapshot->answer == a) {
-        p->snapshot->answer = a->newer;
+    if (p->recovery.snapshot != NULL && p->recovery.snapshot->answer == a) {
+        p->recovery.snapshot->answer = a->newer;
     }
 }
 
@@ -311,8 +310,8 @@ static void on_committed(struct kvs_snapshot_step *step, int rc)
 
     b->busy = 0;
     if (rc == 0) {
-        p->snapshot_offset = run->offset;
-        p->journaled_bytes -= run->journaled_bytes;
+        p->recovery.snapshot_offset = run->offset;
+        p->log.journaled_bytes -= run->journaled_bytes;
     } else {
         p->conf.persistence->snapshot_abort(p->conf.persistence_self, run->snapshot);
     }
@@ -363,7 +362,7 @@ static void slice(struct snapshot_run *run)
 {
     struct block *b = block_filling(run);
 
-    if (run->p->closing && run->rc == 0) {
+    if (run->p->log.closing && run->rc == 0) {
         run->rc = KVS_ECANCELED;
     }
     if (run->rc != 0) {
@@ -399,15 +398,15 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
                              void (*done)(void *arg, int rc), void *arg)
 {
     struct kvs_snapshot_info info = {.stream = p->conf.stream,
-                                     .offset = p->hw,
-                                     .item_count = p->item_count,
+                                     .offset = p->items.hw,
+                                     .item_count = p->items.item_count,
                                      .leader_epoch = p->conf.leader_epoch};
     struct snapshot_run *run;
     struct kvs_error err = {0};
     struct kvs_buf meta;
     int rc;
 
-    if (p->snapshot != NULL || p->closing || !partition_readable(p)) {
+    if (p->recovery.snapshot != NULL || p->log.closing || !log_is_readable(&p->log)) {
         return KVS_EBUSY;
     }
     run = kvs_calloc(p->host, &storage_other, sizeof *run);
@@ -415,8 +414,8 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
         return KVS_ENOMEM;
     }
     run->p = p;
-    run->offset = p->hw;
-    run->journaled_bytes = p->journaled_bytes;
+    run->offset = p->items.hw;
+    run->journaled_bytes = p->log.journaled_bytes;
     run->slice_items = slice_items;
     run->done = done;
     run->arg = arg;
@@ -426,8 +425,8 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
         kvs_buf_init(&run->blocks[i].buf, p->host, &storage_batches);
     }
     kvs_buf_init(&meta, p->host, &storage_other);
-    epochs_encode(p, run->offset, &meta);
-    meta_put_superseded(&meta, run->offset, p->superseded_end);
+    epochs_encode(&p->log, run->offset, &meta);
+    meta_put_superseded(&meta, run->offset, p->log.superseded_end);
     info.meta = kvs_buf_slice(&meta);
     rc = meta.failed
              ? KVS_ENOMEM
@@ -438,7 +437,8 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
         kvs_free(p->host, &storage_other, run, sizeof *run);
         return rc;
     }
-    p->snapshot = run;
+    p->recovery.snapshot = run;
+    log_pin(&p->log);
     slice_again(run);
     return 0;
 }
@@ -484,7 +484,7 @@ static int export_ordered(struct export *e, struct kvs_slice after)
     struct kvs_index_cursor c;
     const void *last = NULL;
 
-    index->seek(e->v.p->index, after, KVS_INDEX_GT, &c);
+    index->seek(e->v.p->items.index, after, KVS_INDEX_GT, &c);
     while (c.entry != NULL && !export_full(e)) {
         visit_item(&e->v, c.entry);
         last = c.entry;
@@ -518,10 +518,10 @@ static void visit_in_range(void *arg, void *entry)
 static int export_by_hash(struct export *e, uint64_t first)
 {
     uint64_t room = e->end - e->v.b->len > HASH_PAGE_MIN ? e->end - e->v.b->len : HASH_PAGE_MIN;
-    uint64_t width = UINT64_MAX / (e->v.p->item_bytes / room + 1);
+    uint64_t width = UINT64_MAX / (e->v.p->items.item_bytes / room + 1);
     struct hash_range r = {&e->v, first, first > UINT64_MAX - width ? UINT64_MAX : first + width};
 
-    (void)items_scan(e->v.p, 0, visit_in_range, &r);
+    (void)items_scan(&e->v.p->items, 0, visit_in_range, &r);
     if (r.last != UINT64_MAX) {
         export_number(e, 's', r.last + 1);
     }
@@ -532,11 +532,11 @@ static int export_unordered(struct export *e, uint64_t at)
 {
     uint32_t steps = 0;
 
-    if (!items_have_scan(e->v.p)) {
+    if (!items_have_scan(&e->v.p->items)) {
         return export_by_hash(e, at);
     }
     do {
-        at = items_scan(e->v.p, at, visit_item, &e->v);
+        at = items_scan(&e->v.p->items, at, visit_item, &e->v);
     } while (at != 0 && !export_full(e) && ++steps < SCAN_STEPS_MAX);
     if (at != 0) {
         export_number(e, 's', at);
@@ -546,10 +546,10 @@ static int export_unordered(struct export *e, uint64_t at)
 
 static int export_answers(struct export *e, uint64_t from)
 {
-    const struct answer *a = e->v.p->answer_oldest;
+    const struct answer *a = e->v.p->answers.oldest;
 
     for (; a != NULL && !export_full(e); a = a->newer) {
-        const struct answer *then = answer_before(a, e->v.p->hw);
+        const struct answer *then = answer_before(a, e->v.p->items.hw);
 
         if (a->offset >= from && then != NULL) {
             put_answer(e->v.p, e->v.b, then);
@@ -563,7 +563,7 @@ static int export_answers(struct export *e, uint64_t from)
 
 static int export_traces(struct export *e, uint64_t place)
 {
-    if (!e->v.p->saves_traces || e->v.p->traces == NULL ||
+    if (!e->v.p->answers.saves_traces || e->v.p->answers.traces == NULL ||
         put_traces(e->v.p, e->v.b, e->end, &place)) {
         return 1;
     }
@@ -578,7 +578,7 @@ static int export_senders(struct export *e, struct kvs_slice where)
 
     at.id = kvs_read_u64(&r);
     at.number = kvs_read_u64(&r);
-    if (put_senders(e->v.p, e->v.b, e->end, e->v.p->hw, &at)) {
+    if (put_senders(e->v.p, e->v.b, e->end, e->v.p->items.hw, &at)) {
         return 1;
     }
     export_number(e, 'r', at.id);
@@ -602,8 +602,8 @@ int partition_export(struct partition *p, struct kvs_slice after, size_t max_byt
         return KVS_EINVAL;
     }
     if (after.len == 0) {
-        *ret_offset = p->hw;
-        epochs_encode(p, p->hw, meta);
+        *ret_offset = p->items.hw;
+        epochs_encode(&p->log, p->items.hw, meta);
     }
     done = kind != 'k' && kind != 's' ? 1
            : kind == 'k'              ? export_ordered(&e, where)
@@ -626,5 +626,5 @@ int partition_export(struct partition *p, struct kvs_slice after, size_t max_byt
 
 uint64_t partition_snapshot_offset(const struct partition *p)
 {
-    return p->snapshot_offset;
+    return p->recovery.snapshot_offset;
 }

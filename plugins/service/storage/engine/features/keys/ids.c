@@ -92,8 +92,8 @@ int key_is_installed(const struct large_key *k)
 int key_has_scope(const struct large_key *k, struct kvs_slice scope)
 {
     char room[ID_KEY_MAX];
-    const struct item *marker =
-        newest_version(k->t->p, id_key(k->layout->of->marker_prefix, k->told.id, room), scope);
+    const struct item *marker = newest_version(
+        &k->t->p->items, id_key(k->layout->of->marker_prefix, k->told.id, room), scope);
 
     return marker != NULL && (marker->flags & ITEM_TOMBSTONE) == 0;
 }

@@ -196,7 +196,7 @@ static int item_check(struct check *c, struct kvs_index_cursor *at)
     if (role == ITEM_DESCRIBED) {
         int rc = head_check(c, &k, scope);
 
-        p->conf.index->seek(p->index, name, KVS_INDEX_GT, at); /* the call may have paused */
+        p->conf.index->seek(p->items.index, name, KVS_INDEX_GT, at); /* the call may have paused */
         return rc;
     }
     if (role == ITEM_MARKER || role == ITEM_PART) {
@@ -219,9 +219,9 @@ int keys_check_task(struct invocation *t, struct kvs_error *err)
 
     (void)err;
     layouts_find(p->host, &c.layouts);
-    rely_on(t, p->hw < p->leo ? BASIS_PENDING : BASIS_COMMITTED);
+    rely_on(t, p->items.hw < p->items.leo ? BASIS_PENDING : BASIS_COMMITTED);
     if ((t->txn.flags & KVS_TXN_ORDERED) != 0) {
-        p->conf.index->seek(p->index, t->call->input, KVS_INDEX_GE, &at);
+        p->conf.index->seek(p->items.index, t->call->input, KVS_INDEX_GE, &at);
     }
     kvs_buf_append_str(c.out, "{\"findings\":[");
     for (uint32_t n = 1; rc == 0 && at.entry != NULL && has_time; n++) {

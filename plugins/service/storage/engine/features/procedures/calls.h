@@ -12,7 +12,7 @@
 #ifndef STORAGE_CALLS_H
 #define STORAGE_CALLS_H
 
-#include "partition_private.h"
+#include "features/features.h"
 
 /* A call gets no further unit after this time, or once its batch has so many records. */
 #define TURN_NS      2000000u
@@ -151,7 +151,7 @@ void invocation_run(struct invocation *t);
 
 /* Starts a call again that was canceled with CALL_IS_LONG. Returns CALL_IS_LONG or an error. */
 int long_begin(struct partition *p, struct procedure_call *call);
-/* Runs the next slice of p->long_call, and ends it if that was the last. */
+/* Runs the next slice of p->procedures.long_call, and ends it if that was the last. */
 void long_resume(struct partition *p);
 /* Implements kvs_txn.pace. */
 uint64_t txn_pace(struct kvs_txn *txn);

@@ -60,7 +60,7 @@ static void pieces_seal(struct long_call *c)
             continue;
         }
         b->is_continued = c->pieces != NULL;
-        batch_pack(t->p, b, now_ms);
+        batch_pack(&t->p->log, b, now_ms);
         b->newer = c->pieces;
         c->pieces = b;
         (void)txn_pace(&t->txn);
@@ -79,10 +79,10 @@ int long_begin(struct partition *p, struct procedure_call *call)
 {
     struct long_call *c;
 
-    if (p->open != NULL) {
-        batch_seal(p);
+    if (p->log.open != NULL) {
+        batch_seal(&p->log);
     }
-    if (!call->is_read_only && p->leo < p->told) {
+    if (!call->is_read_only && p->items.leo < p->log.told) {
         return KVS_ENOSPC; /* the journal has just refused that batch */
     }
     c = kvs_calloc(p->host, &storage_other, sizeof *c);
@@ -93,8 +93,8 @@ int long_begin(struct partition *p, struct procedure_call *call)
     kvs_buf_clear(&call->output);
     invocation_begin(&c->t, p, call);
     c->t.slices = c;
-    p->long_call = c;
-    log_occupy(p);
+    p->procedures.long_call = c;
+    log_occupy(&p->log);
     turn_soon(p);
     return CALL_IS_LONG;
 }
@@ -105,12 +105,12 @@ static void pieces_append(struct partition *p, struct batch *b, uint64_t end)
     while (b != NULL) {
         struct batch *next = b->newer;
 
-        if (p->leo == end && p->open == NULL && p->failed == 0) {
-            seal_begun(p);
-            batch_append(p, b);
+        if (p->items.leo == end && p->log.open == NULL && p->log.failed == 0) {
+            seal_begun(&p->log);
+            batch_append(&p->log, b);
         } else {
-            if (p->failed != 0) {
-                roll_back(p, b->append.base_offset);
+            if (p->log.failed != 0) {
+                roll_back(&p->log, b->append.base_offset);
             }
             batch_release(b);
         }
@@ -120,33 +120,33 @@ static void pieces_append(struct partition *p, struct batch *b, uint64_t end)
 
 static void long_end(struct partition *p)
 {
-    struct long_call *c = p->long_call;
+    struct long_call *c = p->procedures.long_call;
     struct procedure_call *call = c->t.call;
     struct batch *pieces = c->pieces;
-    uint64_t end = p->leo;
+    uint64_t end = p->items.leo;
 
     if (pieces != NULL && c->t.canceled == 0) {
         c->t.canceled = write_refusal(&c->t); /* it may have changed since the first write */
     }
     if (c->t.canceled != 0) {
-        roll_back(p, p->occupied_from);
+        roll_back(&p->log, p->log.occupied_from);
     }
     room_settle(&c->t, 1);
     /* The response must wait for the records before the journal can refuse them. */
     call->ran(call, p, c->t.canceled);
-    p->long_call = NULL;
-    p->is_occupied = 0;
-    p->turns.spent_ns += c->used_ns;
+    p->procedures.long_call = NULL;
+    log_vacate(&p->log);
+    p->procedures.turns.spent_ns += c->used_ns;
     fiber_fini(&c->fiber);
     kvs_free(p->host, &storage_other, c, sizeof *c);
     pieces_append(p, pieces, end);
-    confirmations_resume(p);
-    purge_soon(p);
+    confirmations_resume(&p->log);
+    purge_soon(&p->log);
 }
 
 void long_resume(struct partition *p)
 {
-    struct long_call *c = p->long_call;
+    struct long_call *c = p->procedures.long_call;
     uint64_t before_ns = kvs_processor_ns(p->host);
 
     c->slice_ns = kvs_mono_ns(p->host);
@@ -159,9 +159,9 @@ void long_resume(struct partition *p)
 
 void long_call_stop(struct partition *p, int rc)
 {
-    if (p->long_call != NULL) {
-        (void)cancel(&p->long_call->t, rc);
-        p->long_call->must_end = 1;
+    if (p->procedures.long_call != NULL) {
+        (void)cancel(&p->procedures.long_call->t, rc);
+        p->procedures.long_call->must_end = 1;
         long_resume(p);
     }
 }

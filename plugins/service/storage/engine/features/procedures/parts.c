@@ -41,7 +41,7 @@ static struct kvs_slice marker_key(const struct invocation *t, struct kvs_slice 
 static const struct item *live_find(const struct invocation *t, struct kvs_slice key,
                                     struct kvs_slice partition_key)
 {
-    const struct item *it = newest_version(t->p, key, partition_key);
+    const struct item *it = newest_version(&t->p->items, key, partition_key);
 
     return it != NULL && (it->flags & ITEM_TOMBSTONE) == 0 ? it : NULL;
 }

@@ -24,7 +24,7 @@ void item_tell(const struct partition *p, const struct item *it, struct kvs_txn_
 {
     struct item_parts parts;
 
-    version_parts(p, it, &parts, room);
+    version_parts(&p->items, it, &parts, room);
     *ret = (struct kvs_txn_item){parts.key, parts.value, parts.content_type, parts.expires_at_ms};
 }
 
@@ -34,7 +34,7 @@ static void txn_see_expiry(struct kvs_txn *txn)
 {
     struct invocation *t = invocation_of(txn);
 
-    if (may_lack_renewals(t->p)) {
+    if (may_lack_renewals(&t->p->log)) {
         rely_on(t, BASIS_PENDING);
     }
 }
@@ -42,7 +42,8 @@ static void txn_see_expiry(struct kvs_txn *txn)
 /* Returns this version if it is an item that exists. The response depends on it either way. */
 static struct item *see(struct invocation *t, struct item *newest)
 {
-    rely_on(t, newest != NULL && item_pending(t->p, newest) ? BASIS_PENDING : BASIS_COMMITTED);
+    rely_on(t,
+            newest != NULL && item_pending(&t->p->items, newest) ? BASIS_PENDING : BASIS_COMMITTED);
     if (newest == NULL || (newest->flags & ITEM_TOMBSTONE) != 0 || newest->type == TYPE_NOTE) {
         return NULL;
     }
@@ -72,7 +73,7 @@ static void txn_foresee(struct kvs_txn *txn, const struct kvs_slice *keys, uint3
         keys_len += keys[n].len;
     }
     if (n > 0) {
-        t->p->conf.index->get_many(t->p->index, names, n, t->foreseen);
+        t->p->conf.index->get_many(t->p->items.index, names, n, t->foreseen);
     }
     t->foreseen_at = 0;
     t->foreseen_count = n;
@@ -87,7 +88,7 @@ static struct item *newest_find(struct invocation *t, struct kvs_slice key)
             return t->foreseen[i];
         }
     }
-    return newest_version(t->p, key, partition_key_for(t, key));
+    return newest_version(&t->p->items, key, partition_key_for(t, key));
 }
 
 struct item *look_up(struct invocation *t, struct kvs_slice key)
@@ -129,7 +130,7 @@ static int txn_get(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_ite
     struct invocation *t = invocation_of(txn);
     struct item *it = look_up(t, key);
 
-    t->p->reads++;
+    t->p->counts.reads++;
     access_count(t->p, key, t->call->partition_key);
     get_count(t->p, it);
     return tell_found(t, it, key, ret);
@@ -146,8 +147,8 @@ static uint64_t txn_identity(struct kvs_txn *txn, struct kvs_slice key)
 {
     struct invocation *t = invocation_of(txn);
     const struct item *it = look_up(t, key);
-    uint64_t parts[] = {t->p->rollback_count, it == NULL ? UINT64_MAX : item_offset(it),
-                        it == NULL ? 0 : item_version(t->p, it).epoch};
+    uint64_t parts[] = {t->p->log.rollback_count, it == NULL ? UINT64_MAX : item_offset(it),
+                        it == NULL ? 0 : item_version(&t->p->items, it).epoch};
 
     return XXH3_64bits_withSeed(parts, sizeof parts, (uintptr_t)it);
 }
@@ -194,19 +195,20 @@ static uint64_t txn_stamp(struct kvs_txn *txn, struct kvs_slice key)
     char room[NAME_SIZE_MAX];
 
     if (it != NULL) {
-        struct version version = item_version(p, it);
+        struct version version = item_version(&p->items, it);
 
         return XXH3_64bits_withSeed(&version.offset, sizeof version.offset, version.epoch);
     }
-    if (p->deletes == NULL) {
-        p->deletes = kvs_xcalloc(p->host, &storage_other, sizeof *p->deletes);
-        p->host->random(p->host->ctx, &p->deletes->base, sizeof p->deletes->base);
+    if (p->procedures.deletes == NULL) {
+        p->procedures.deletes = kvs_xcalloc(p->host, &storage_other, sizeof *p->procedures.deletes);
+        p->host->random(p->host->ctx, &p->procedures.deletes->base,
+                        sizeof p->procedures.deletes->base);
     }
     if (!is_key(key)) {
         return 0;
     }
-    return p->deletes->base +
-           deletes_count(p->deletes, name_make(key, partition_key_for(t, key), room));
+    return p->procedures.deletes->base +
+           deletes_count(p->procedures.deletes, name_make(key, partition_key_for(t, key), room));
 }
 
 static void txn_count(struct kvs_txn *txn, struct kvs_txn_counts *ret)
@@ -214,14 +216,14 @@ static void txn_count(struct kvs_txn *txn, struct kvs_txn_counts *ret)
     struct invocation *t = invocation_of(txn);
     struct partition *p = t->p;
 
-    expiry_settle(p);
-    rely_on(t, p->hw < p->leo ? BASIS_PENDING : BASIS_COMMITTED);
-    *ret = (struct kvs_txn_counts){.items = p->item_count - p->part_count,
-                                   .expiring = expiry_count(p),
-                                   .memory_bytes = partition_holding(p).all,
-                                   .hits = p->hits,
-                                   .misses = p->misses,
-                                   .evictions = p->evictions};
+    expiry_settle(&p->items);
+    rely_on(t, p->items.hw < p->items.leo ? BASIS_PENDING : BASIS_COMMITTED);
+    *ret = (struct kvs_txn_counts){.items = p->items.item_count - p->items.part_count,
+                                   .expiring = expiry_count(&p->items),
+                                   .memory_bytes = items_holding(&p->items).all,
+                                   .hits = p->counts.hits,
+                                   .misses = p->counts.misses,
+                                   .evictions = p->counts.evictions};
 }
 
 /* ---- walks ----------------------------------------------------------------------------------- */
@@ -246,10 +248,10 @@ static void step(const struct invocation *t, struct walk *w)
 static void leap(struct invocation *t, struct walk *w)
 {
     const struct partition *p = t->p;
-    uint64_t rank = p->conf.index->rank(p->index, item_name(w->at.entry));
+    uint64_t rank = p->conf.index->rank(p->items.index, item_name(w->at.entry));
 
-    rely_on(t, p->hw < p->leo ? BASIS_PENDING : BASIS_COMMITTED);
-    p->conf.index->seek_rank(p->index, rank - w->is_backward, &w->at);
+    rely_on(t, p->items.hw < p->items.leo ? BASIS_PENDING : BASIS_COMMITTED);
+    p->conf.index->seek_rank(p->items.index, rank - w->is_backward, &w->at);
 }
 
 /* Moves on to the first item that the call may see, starting with the current entry. */
@@ -257,7 +259,7 @@ static int settle(struct invocation *t, struct kvs_txn_cursor *c)
 {
     struct walk *w = (struct walk *)c->opaque;
 
-    w->leo = t->p->leo;
+    w->leo = t->p->items.leo;
     for (uint32_t passed = 0; w->at.entry != NULL; passed++) {
         const struct kvs_slice *key = &c->item.key;
         const struct item *it = w->at.entry;
@@ -330,7 +332,8 @@ static int txn_seek(struct kvs_txn *txn, struct kvs_txn_cursor *c, struct kvs_sl
         bound = is_backward == is_after ? name_from(key, room) : name_behind(key, room);
     }
     rely_on(t, BASIS_COMMITTED);
-    t->p->conf.index->seek(t->p->index, bound, is_backward ? KVS_INDEX_LT : KVS_INDEX_GE, &w->at);
+    t->p->conf.index->seek(t->p->items.index, bound, is_backward ? KVS_INDEX_LT : KVS_INDEX_GE,
+                           &w->at);
     return settle(t, c);
 }
 
@@ -342,10 +345,10 @@ static int txn_next(struct kvs_txn *txn, struct kvs_txn_cursor *c)
     if (w->at.entry == NULL) {
         return 0;
     }
-    if (w->leo == t->p->leo) {
+    if (w->leo == t->p->items.leo) {
         step(t, w);
     } else { /* the version still exists, even if it is no longer in the index */
-        t->p->conf.index->seek(t->p->index, item_name(w->at.entry),
+        t->p->conf.index->seek(t->p->items.index, item_name(w->at.entry),
                                w->is_backward ? KVS_INDEX_LT : KVS_INDEX_GT, &w->at);
     }
     return settle(t, c);
@@ -357,7 +360,7 @@ static uint64_t txn_rank(struct kvs_txn *txn, struct kvs_slice key)
     char room[NAME_SIZE_MAX];
 
     rely_on(t, BASIS_COMMITTED);
-    return t->p->conf.index->rank(t->p->index,
+    return t->p->conf.index->rank(t->p->items.index,
                                   key.len > KVS_KEY_SIZE_MAX
                                       ? name_behind(kvs_slice(key.ptr, KVS_KEY_SIZE_MAX), room)
                                       : name_from(key, room));
@@ -371,7 +374,7 @@ static int txn_seek_rank(struct kvs_txn *txn, struct kvs_txn_cursor *c, struct k
 
     *w = (struct walk){.prefix = prefix, .is_backward = (how & KVS_WALK_BACKWARD) != 0};
     rely_on(t, BASIS_COMMITTED);
-    t->p->conf.index->seek_rank(t->p->index, rank, &w->at);
+    t->p->conf.index->seek_rank(t->p->items.index, rank, &w->at);
     return settle(t, c);
 }
 
@@ -416,7 +419,7 @@ static int txn_del_hidden(struct kvs_txn *txn, struct kvs_slice end, uint32_t ma
     if (t->call->partition_key.ptr != NULL || index->seek == NULL) {
         return 0;
     }
-    for (index->seek(t->p->index, kvs_slice("", 0), KVS_INDEX_GT, &at);
+    for (index->seek(t->p->items.index, kvs_slice("", 0), KVS_INDEX_GT, &at);
          at.entry != NULL && count < max;) {
         struct kvs_slice name = item_name(at.entry);
         size_t scope_len = item_partition_key_len(at.entry);
@@ -438,7 +441,7 @@ static int txn_del_hidden(struct kvs_txn *txn, struct kvs_slice end, uint32_t ma
             return rc;
         }
         count++;
-        index->seek(t->p->index, name, KVS_INDEX_GT, &at);
+        index->seek(t->p->items.index, name, KVS_INDEX_GT, &at);
     }
     return (int)count;
 }

@@ -44,7 +44,7 @@ static int response_give(const struct partition *p, const struct answer *a,
     }
     call->wb.replayed = 1;
     /* A committed response is valid, whichever replica leads now. */
-    call->basis = a->is_pending && a->offset >= p->hw ? BASIS_PENDING : BASIS_NOTHING;
+    call->basis = a->is_pending && a->offset >= p->items.hw ? BASIS_PENDING : BASIS_NOTHING;
     return call->output.failed ? KVS_ENOMEM : CALL_IS_RECALLED;
 }
 
@@ -55,8 +55,8 @@ static void floor_tell(struct partition *p, const struct sender *s)
     struct record r = {.kind = RECORD_REPLY, .sender = s->id, .floor = s->floor};
     struct batch *b;
 
-    if (s->logged_bytes < sender_needs(s) + UNTOLD_SIZE || !takes_writes(p) || p->failed != 0 ||
-        batch_prepare(p) != 0 || (b = batch_open(p, 0)) == NULL) {
+    if (s->logged_bytes < sender_needs(s) + UNTOLD_SIZE || !takes_writes(&p->log) ||
+        p->log.failed != 0 || batch_prepare(p) != 0 || (b = batch_open(&p->log, 0)) == NULL) {
         return;
     }
     (void)answer_write(p, b, &r, answer_new(p, r.key, r.answers, r.answers), 0);
@@ -65,20 +65,21 @@ static void floor_tell(struct partition *p, const struct sender *s)
 /* A repetition keeps its number, so the oldest one has to run before the floor can rise. */
 static int must_wait(const struct partition *p, const struct call_number *n)
 {
-    return p->reply_bytes > GRANTED_SIZE && account_is_full_of_replies(p->conf.account) &&
+    return p->items.posting.reply_bytes > GRANTED_SIZE &&
+           account_is_full_of_replies(p->conf.account) &&
            !(n->is_repeated && n->number == n->floor) && senders_need(p) > GRANTED_SIZE;
 }
 
 static int number_recall(struct partition *p, struct procedure_call *call)
 {
     const struct call_number *n = &call->number;
-    uint64_t bytes = p->reply_bytes;
+    uint64_t bytes = p->items.posting.reply_bytes;
     const struct sender *s = sender_hear(p, n->sender, n->floor);
     const struct answer *a;
 
     floor_tell(p, s);
-    if (p->reply_bytes != bytes) {
-        partition_post(p); /* what the floor has freed counts for this call */
+    if (p->items.posting.reply_bytes != bytes) {
+        items_post(&p->items); /* what the floor has freed counts for this call */
     }
     a = reply_find(s, n->number);
     if (a != NULL) {
@@ -92,7 +93,7 @@ int partition_recall(struct partition *p, struct procedure_call *call)
     const struct answer *a;
 
     call->wb.replayed = 0;
-    if (p->closing || p->role != PARTITION_LEADER) {
+    if (p->log.closing || p->log.role != PARTITION_LEADER) {
         return 0; /* partition_run refuses it */
     }
     if (call->wb.idempotency_key.ptr == NULL) {
@@ -150,7 +151,7 @@ static void keep_here(const struct invocation *t)
     } else if (s->floor <= n->number) {
         s->floor = n->number + 1; /* what it has done cannot be undone, so it must not run again */
     }
-    partition_post(p);
+    items_post(&p->items);
 }
 
 static int keep_in_log(struct invocation *t, struct batch *b)
@@ -173,12 +174,12 @@ static int keep_in_log(struct invocation *t, struct batch *b)
         return KVS_ENOMEM;
     }
     r.answers = answer_results(a);
-    if (answer_write(p, b, &r, a, p->leo == t->start.leo) != 0) {
+    if (answer_write(p, b, &r, a, p->items.leo == t->start.leo) != 0) {
         return KVS_ENOMEM;
     }
     t->size += b->buf.len - len;
     if (b->buf.len - len >= SMALL_WRITE) {
-        partition_post(p); /* for the next call of this round */
+        items_post(&p->items); /* for the next call of this round */
     }
     return 0;
 }
@@ -191,7 +192,7 @@ static int is_final(int code)
 void response_keep(struct invocation *t)
 {
     const struct procedure_call *call = t->call;
-    int has_written = t->batch != NULL && t->p->leo > t->start.leo;
+    int has_written = t->batch != NULL && t->p->items.leo > t->start.leo;
 
     if (call->wb.idempotency_key.ptr != NULL ? !is_final(call->refusal.code)
                                              : call->refusal.code != 0) {

@@ -20,7 +20,7 @@ static uint64_t claim_of(const struct invocation *t)
 
 static void claim_set(struct invocation *t, uint64_t bytes)
 {
-    partition_post(t->p);
+    items_post(&t->p->items);
     account_claim(t->p->conf.account, (int64_t)(bytes - t->claim.bytes));
     t->claim.bytes = bytes;
     t->claim.checked = bytes < t->claim.checked ? bytes : t->claim.checked;
@@ -111,6 +111,6 @@ void room_settle(struct invocation *t, int has_ended)
     if (t->claim.bytes != 0) {
         claim_set(t, has_ended ? 0 : claim_of(t));
     } else {
-        post_growth(t->p);
+        post_growth(&t->p->items);
     }
 }

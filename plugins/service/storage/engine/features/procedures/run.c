@@ -13,7 +13,7 @@ static int txn_confirm(struct kvs_txn *txn)
 {
     struct invocation *t = invocation_of(txn);
 
-    if (t->call->is_confirmed || partition_may_read(t->p, READ_COMMITTED)) {
+    if (t->call->is_confirmed || log_may_read(&t->p->log, READ_COMMITTED)) {
         t->call->is_confirmed = 1;
         return 1;
     }
@@ -32,7 +32,7 @@ static void txn_expect_long(struct kvs_txn *txn)
 
 static void txn_advise_split(struct kvs_txn *txn)
 {
-    invocation_of(txn)->p->has_rewritten = 1;
+    invocation_of(txn)->p->procedures.has_rewritten = 1;
 }
 
 void invocation_scope(struct invocation *t, struct kvs_slice partition_key)
@@ -73,8 +73,8 @@ void invocation_begin(struct invocation *t, struct partition *p, struct procedur
     t->txn.latest_ms = is_time_in_doubt ? kvs_latest_ms(p->host) : t->txn.now_ms;
     t->txn.feature_level = p->conf.limits.feature_level;
     t->txn.max_bytes = p->conf.limits.max_bytes;
-    t->txn.used_bytes = p->key_bytes + p->value_bytes;
-    t->txn.expirations = p->expirations;
+    t->txn.used_bytes = p->items.key_bytes + p->items.value_bytes;
+    t->txn.expirations = p->counts.expirations;
     t->txn.flags = p->conf.limits.txn_flags;
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
     t->txn.flags |= call->is_forwarded ? KVS_TXN_FORWARDED : 0;
@@ -101,12 +101,12 @@ void invocation_begin(struct invocation *t, struct partition *p, struct procedur
 
 static void count_leaving(struct partition *p)
 {
-    p->parts_leaving = 0;
-    for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+    p->eviction.parts_leaving = 0;
+    for (struct procedure_state *s = p->procedures.states; s != NULL; s = s->next) {
         if (s->ops->garbage != NULL) {
             s->parts_leaving = s->ops->garbage(s->state);
         }
-        p->parts_leaving += s->parts_leaving;
+        p->eviction.parts_leaving += s->parts_leaving;
     }
 }
 
@@ -115,7 +115,7 @@ void invocation_run(struct invocation *t)
     struct procedure_call *call = t->call;
     struct kvs_error *refusal = &call->refusal;
     struct partition *p = t->p;
-    uint64_t work = p->work, leo = p->leo;
+    uint64_t work = p->items.work, leo = p->items.leo;
     int rc;
 
     refusal->msg[0] = '\0';
@@ -150,9 +150,9 @@ void invocation_run(struct invocation *t)
     if (t->abridged.ptr != NULL) {
         kvs_buf_fini(&t->abridged);
     }
-    rely_on(t, t->batch != NULL && p->leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
+    rely_on(t, t->batch != NULL && p->items.leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
     /* What a long call has superseded is purged in many rounds. */
-    p->written += t->slices == NULL ? p->work - work : 0;
+    p->log.written += t->slices == NULL ? p->items.work - work : 0;
 }
 
 int partition_run(struct partition *p, struct procedure_call *call)
@@ -160,14 +160,14 @@ int partition_run(struct partition *p, struct procedure_call *call)
     struct invocation t;
     int rc;
 
-    if (p->closing || !takes_writes(p)) {
-        return p->closing ? KVS_ECANCELED : KVS_ENOTLEADER;
+    if (p->log.closing || !takes_writes(&p->log)) {
+        return p->log.closing ? KVS_ECANCELED : KVS_ENOTLEADER;
     }
     if (call->is_outdated) {
         return CALL_IS_OUTDATED;
     }
-    KVS_ASSERT(p->host, p->long_call == NULL);     /* see partition_defer */
-    KVS_ASSERT(p->host, !holds_bar_procedures(p)); /* see partition_await_calm */
+    KVS_ASSERT(p->host, p->procedures.long_call == NULL); /* see partition_defer */
+    KVS_ASSERT(p->host, !holds_bar_procedures(p));        /* see partition_await_calm */
     rc = call->is_read_only ? 0 : batch_prepare(p);
     if (rc != 0) {
         return rc;
@@ -176,7 +176,7 @@ int partition_run(struct partition *p, struct procedure_call *call)
     invocation_begin(&t, p, call);
     invocation_run(&t);
     room_settle(&t, 1);
-    p->turns.spent_ns += kvs_mono_ns(p->host) - t.begun_ns;
+    p->procedures.turns.spent_ns += kvs_mono_ns(p->host) - t.begun_ns;
     return t.canceled == CALL_IS_LONG ? long_begin(p, call) : t.canceled;
 }
 
@@ -189,18 +189,18 @@ int partition_answer(struct partition *p, struct procedure_call *call)
     if (call->basis == BASIS_NOTHING) {
         wb->cb(wb, 0);
     } else if (call->basis == BASIS_COMMITTED) {
-        rc = confirm_batch(p, wb);
-    } else if (p->refuse_all && wb->acks == 2) {
+        rc = confirm_batch(&p->log, wb);
+    } else if (p->log.refuse_all && wb->acks == 2) {
         rc = KVS_ENOREPLICAS; /* what it has seen cannot be committed now */
-    } else if (cannot_decide_expiry(p)) {
+    } else if (cannot_decide_expiry(&p->log)) {
         rc = KVS_ENOTLEADER; /* it has seen an expiry */
     } else {
-        rc = wait_or_answer(p, wb);
+        rc = wait_or_answer(&p->log, wb);
     }
     if (has_written) {
         (void)partition_evict(p, TURN_RECORDS);
     }
-    return rc != 0 && partition_too_few(p) ? KVS_ENOREPLICAS : rc;
+    return rc != 0 && log_has_too_few(&p->log) ? KVS_ENOREPLICAS : rc;
 }
 
 /* ---- between calls --------------------------------------------------------------------------- */
@@ -211,7 +211,7 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s, stru
     struct kvs_arena arena;
     struct procedure_call call = {
         .wb = {.acks = 2, .arena = &arena}, .table = table, .is_upkeep = 1};
-    uint64_t work = p->work;
+    uint64_t work = p->items.work;
     struct invocation t;
     int wish;
 
@@ -230,26 +230,26 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s, stru
     if (t.batch != NULL) {
         procedures_rely(p, t.start.leo);
     }
-    p->written += p->work - work;
+    p->log.written += p->items.work - work;
     return wish;
 }
 
 enum kvs_upkeep partition_upkeep(struct partition *p, struct kvs_slice table, int has_clients)
 {
     enum kvs_upkeep next = KVS_UPKEEP_DONE;
-    int is_unawaited = p->open == NULL || p->open->may_wait;
-    uint64_t leo = p->leo;
+    int is_unawaited = p->log.open == NULL || p->log.open->may_wait;
+    uint64_t leo = p->items.leo;
 
-    batch_hurry(p);
-    if (p->long_call != NULL) {
+    batch_hurry(&p->log);
+    if (p->procedures.long_call != NULL) {
         return next;
     }
     procedures_wake(p);
-    if (p->closing || p->conf.limits.is_copy || !takes_writes(p) || p->leo - p->hw > BACKLOG_MAX ||
-        holds_bar_procedures(p)) {
+    if (p->log.closing || p->conf.limits.is_copy || !takes_writes(&p->log) ||
+        p->items.leo - p->items.hw > BACKLOG_MAX || holds_bar_procedures(p)) {
         return next;
     }
-    for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+    for (struct procedure_state *s = p->procedures.states; s != NULL; s = s->next) {
         int wish = upkeep_one(p, s, table, has_clients);
 
         if (wish == KVS_UPKEEP_DONE) {
@@ -258,9 +258,9 @@ enum kvs_upkeep partition_upkeep(struct partition *p, struct kvs_slice table, in
             next = wish == KVS_UPKEEP_AT_LEISURE ? KVS_UPKEEP_AT_LEISURE : KVS_UPKEEP_AT_ONCE;
         }
     }
-    if (has_clients && next == KVS_UPKEEP_AT_LEISURE && is_unawaited && p->leo > leo &&
-        p->open != NULL) {
-        p->open->may_wait = p->open->append.count < WAITING_MAX;
+    if (has_clients && next == KVS_UPKEEP_AT_LEISURE && is_unawaited && p->items.leo > leo &&
+        p->log.open != NULL) {
+        p->log.open->may_wait = p->log.open->append.count < WAITING_MAX;
     }
     count_leaving(p);
     return next;
@@ -280,7 +280,7 @@ int partition_hand_over(struct partition *p, struct kvs_slice table)
 
     procedures_wake(p);
     reading_begin(&t, p, &call);
-    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+    for (const struct procedure_state *s = p->procedures.states; s != NULL; s = s->next) {
         if (s->ops->hand_over != NULL) {
             is_done &= s->ops->hand_over(s->state, &t.txn) != 0;
         }
@@ -295,7 +295,7 @@ void partition_take_over(struct partition *p)
 
     procedures_wake(p);
     reading_begin(&t, p, &call);
-    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+    for (const struct procedure_state *s = p->procedures.states; s != NULL; s = s->next) {
         if (s->ops->take_over != NULL) {
             s->ops->take_over(s->state, &t.txn);
         }
@@ -308,7 +308,7 @@ void procedures_tell_removed(struct partition *p, const struct item *it)
     char room[KVS_KEY_SIZE_MAX];
 
     item_tell(p, it, &item, room);
-    for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+    for (struct procedure_state *s = p->procedures.states; s != NULL; s = s->next) {
         if (s->ops->removed != NULL && item.content_type.len > 0) {
             s->parts_leaving += s->ops->removed(s->state, &item);
         }

@@ -15,29 +15,29 @@ static int outlasts_freeze(const struct partition *p)
     uint32_t former = 0;
     uint64_t end;
 
-    if (!p->conf.limits.is_frozen || p->procedures == NULL) {
+    if (!p->conf.limits.is_frozen || p->procedures.states == NULL) {
         return 0;
     }
-    if (p->role != PARTITION_LEADER) {
-        return p->conf.leader_epoch == p->procedures_epoch;
+    if (p->log.role != PARTITION_LEADER) {
+        return p->conf.leader_epoch == p->procedures.epoch;
     }
-    partition_epoch_end(p, p->conf.leader_epoch - 1, &former, &end);
-    return former <= p->procedures_epoch;
+    log_epoch_end(&p->log, p->conf.leader_epoch - 1, &former, &end);
+    return former <= p->procedures.epoch;
 }
 
 void procedures_check(struct partition *p)
 {
-    if (p->role != PARTITION_LEADER || p->procedures_epoch != p->conf.leader_epoch) {
+    if (p->log.role != PARTITION_LEADER || p->procedures.epoch != p->conf.leader_epoch) {
         if (!outlasts_freeze(p)) {
             procedures_free(p);
         }
-        p->procedures_epoch = p->conf.leader_epoch;
+        p->procedures.epoch = p->conf.leader_epoch;
     }
 }
 
 void *procedure_state(struct partition *p, struct procedure procedure)
 {
-    struct procedure_state *s = p->procedures;
+    struct procedure_state *s = p->procedures.states;
 
     if (procedure.ops->open == NULL) {
         return procedure.self;
@@ -47,9 +47,9 @@ void *procedure_state(struct partition *p, struct procedure procedure)
     }
     if (s == NULL) {
         s = kvs_xcalloc(p->host, &storage_other, sizeof *s);
-        *s = (struct procedure_state){p->procedures, procedure.ops,
+        *s = (struct procedure_state){p->procedures.states, procedure.ops,
                                       procedure.ops->open(procedure.self), 0};
-        p->procedures = s;
+        p->procedures.states = s;
     }
     return s->state;
 }
@@ -61,7 +61,7 @@ void procedures_wake(struct partition *p)
     const void *ops;
 
     procedures_check(p);
-    if (p->part_count == 0 || p->role != PARTITION_LEADER || p->closing) {
+    if (p->items.part_count == 0 || p->log.role != PARTITION_LEADER || p->log.closing) {
         return;
     }
     for (uint32_t i = 0;
@@ -77,12 +77,12 @@ uint64_t partition_packable_bytes(const struct partition *p)
 {
     uint64_t bytes = 0;
 
-    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+    for (const struct procedure_state *s = p->procedures.states; s != NULL; s = s->next) {
         if (s->ops->packable != NULL) {
             bytes += s->ops->packable(s->state);
         }
     }
-    return bytes > p->live_bytes / WORTH_PART ? bytes : 0;
+    return bytes > p->items.live_bytes / WORTH_PART ? bytes : 0;
 }
 
 struct change {
@@ -106,7 +106,7 @@ static const struct kvs_txn_item *version_tell(const struct partition *p, const 
     if (it == NULL || (it->flags & ITEM_TOMBSTONE) != 0 || item_partition_key_len(it) > 0) {
         return NULL;
     }
-    version_parts(p, it, &parts, room);
+    version_parts(&p->items, it, &parts, room);
     *ret = (struct kvs_txn_item){parts.key, parts.value, parts.content_type, parts.expires_at_ms};
     return kvs_slice_eq_str(parts.content_type, KVS_PART_TYPE) ? NULL : ret;
 }
@@ -114,13 +114,13 @@ static const struct kvs_txn_item *version_tell(const struct partition *p, const 
 void procedures_tell_change(struct partition *p, enum kvs_txn_cause cause,
                             const struct item *before, const struct item *after)
 {
-    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+    for (const struct procedure_state *s = p->procedures.states; s != NULL; s = s->next) {
         struct change c = {{sizeof c.told, cause, NULL, NULL, change_wake}, p};
         struct kvs_txn_item items[2];
         char rooms[2][KVS_KEY_SIZE_MAX];
 
         if (s->ops->changed == NULL || s->ops->observes == NULL ||
-            (p->role != PARTITION_LEADER && cause != KVS_CAUSE_UNDONE) ||
+            (p->log.role != PARTITION_LEADER && cause != KVS_CAUSE_UNDONE) ||
             !s->ops->observes(s->state)) {
             continue;
         }
@@ -134,8 +134,8 @@ void procedures_tell_change(struct partition *p, enum kvs_txn_cause cause,
 
 void procedures_tell_writes(struct partition *p, uint64_t from)
 {
-    for (uint64_t offset = from; offset < p->leo; offset++) {
-        const struct pending *record = pending_at(p, offset);
+    for (uint64_t offset = from; offset < p->items.leo; offset++) {
+        const struct pending *record = pending_at(&p->items, offset);
 
         procedures_tell_change(p, KVS_CAUSE_WRITTEN, record->previous, record->item);
     }
@@ -143,19 +143,19 @@ void procedures_tell_writes(struct partition *p, uint64_t from)
 
 void procedures_rely(struct partition *p, uint64_t from)
 {
-    p->announced = p->leo > from ? p->leo : p->announced;
+    p->procedures.announced = p->items.leo > from ? p->items.leo : p->procedures.announced;
 }
 
 void procedures_free(struct partition *p)
 {
-    while (p->procedures != NULL) {
-        struct procedure_state *s = p->procedures;
+    while (p->procedures.states != NULL) {
+        struct procedure_state *s = p->procedures.states;
 
-        p->procedures = s->next;
+        p->procedures.states = s->next;
         s->ops->close(s->state);
         kvs_free(p->host, &storage_other, s, sizeof *s);
     }
-    kvs_free(p->host, &storage_other, p->deletes, sizeof *p->deletes);
-    p->deletes = NULL;
-    p->parts_leaving = p->announced = 0;
+    kvs_free(p->host, &storage_other, p->procedures.deletes, sizeof *p->procedures.deletes);
+    p->procedures.deletes = NULL;
+    p->eviction.parts_leaving = p->procedures.announced = 0;
 }

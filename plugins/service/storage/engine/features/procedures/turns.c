@@ -12,18 +12,19 @@
 
 static int is_taken(const struct partition *p)
 {
-    return p->long_call != NULL || p->turns.spent_ns >= ROUND_NS || p->cleaning.until_ns != 0;
+    return p->procedures.long_call != NULL || p->procedures.turns.spent_ns >= ROUND_NS ||
+           p->cleaning.until_ns != 0;
 }
 
 static void on_turn(struct kvs_task *task)
 {
-    struct partition *p = KVS_CONTAINER_OF(task, struct partition, turns.task);
-    struct turns *u = &p->turns;
+    struct partition *p = KVS_CONTAINER_OF(task, struct partition, procedures.turns.task);
+    struct turns *u = &p->procedures.turns;
 
-    if (p->long_call != NULL) {
+    if (p->procedures.long_call != NULL) {
         long_resume(p);
     }
-    if (p->long_call == NULL) {
+    if (p->procedures.long_call == NULL) {
         if (u->spent_ns >= LONG_NS) {
             cleaning_owe(p, u->spent_ns);
         }
@@ -39,26 +40,27 @@ static void on_turn(struct kvs_task *task)
         u->served = NULL;
     }
     u->is_posted = 0;
-    if (u->first != NULL || p->long_call != NULL || p->cleaning.until_ns != 0) {
+    if (u->first != NULL || p->procedures.long_call != NULL || p->cleaning.until_ns != 0) {
         turn_soon(p);
     }
-    close_check(p);
+    log_unpin(&p->log);
 }
 
 void turn_soon(struct partition *p)
 {
-    if (!p->turns.is_posted) {
-        p->turns.is_posted = 1;
-        p->turns.task.run = on_turn;
-        kvs_post(p->host, p->host->loop_current(p->host->ctx), &p->turns.task);
+    if (!p->procedures.turns.is_posted) {
+        p->procedures.turns.is_posted = 1;
+        log_pin(&p->log);
+        p->procedures.turns.task.run = on_turn;
+        kvs_post(p->host, p->host->loop_current(p->host->ctx), &p->procedures.turns.task);
     }
 }
 
 int partition_defer(struct partition *p, struct kvs_task *task)
 {
-    struct turns *u = &p->turns;
+    struct turns *u = &p->procedures.turns;
 
-    if (p->closing || (!is_taken(p) && (u->first == NULL || task == u->served))) {
+    if (p->log.closing || (!is_taken(p) && (u->first == NULL || task == u->served))) {
         return 0;
     }
     task->next = NULL;

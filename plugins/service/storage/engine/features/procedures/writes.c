@@ -12,7 +12,7 @@ KVS_STATIC_ASSERT(2 * OPEN_BATCH_SIZE + KVS_UNIT_SIZE_MAX < KVS_BATCH_SIZE_MAX, 
 
 static struct savepoint savepoint(const struct invocation *t)
 {
-    return (struct savepoint){t->p->leo, t->batch->buf.len, t->size, t->writes};
+    return (struct savepoint){t->p->items.leo, t->batch->buf.len, t->size, t->writes};
 }
 
 void undo_to(struct invocation *t, struct savepoint to)
@@ -24,14 +24,14 @@ void undo_to(struct invocation *t, struct savepoint to)
         struct batch *b = t->batch;
 
         t->batch = b->older;
-        roll_back(t->p, b->append.base_offset);
+        roll_back(&t->p->log, b->append.base_offset);
         batch_release(b);
         (void)txn_pace(&t->txn);
     }
     /* If the point is at the beginning of a batch, `len` may belong to the one before. */
     t->batch->buf.len = t->batch->append.base_offset == to.leo ? KVS_BATCH_HEADER_SIZE : to.len;
-    t->batch->append.count -= (uint32_t)(t->p->leo - to.leo);
-    roll_back(t->p, to.leo);
+    t->batch->append.count -= (uint32_t)(t->p->items.leo - to.leo);
+    roll_back(&t->p->log, to.leo);
     t->size = to.size;
     t->writes = to.writes;
     t->unit_bytes = 0;
@@ -49,13 +49,13 @@ int write_refusal(const struct invocation *t)
     const struct partition *p = t->p;
     uint32_t acks = t->call->wb.acks;
 
-    if (p->failed != 0) {
-        return p->failed;
+    if (p->log.failed != 0) {
+        return p->log.failed;
     }
-    if (p->refuse_all && acks == 2) {
+    if (p->log.refuse_all && acks == 2) {
         return KVS_ENOREPLICAS; /* R2 */
     }
-    return acks == 0 && disk_is_behind(p) ? KVS_EBUSY : 0;
+    return acks == 0 && disk_is_behind(&p->log) ? KVS_EBUSY : 0;
 }
 
 /* Whether every server that may come to hold this partition commits several batches as one, and
@@ -78,7 +78,7 @@ static int piece_is_full(const struct invocation *t)
 /* Gives a long call its next batch. Returns 0 if out of memory. */
 static int piece_begin(struct invocation *t)
 {
-    struct batch *b = batch_begin(t->p);
+    struct batch *b = batch_begin(&t->p->log);
 
     if (b != NULL) {
         b->older = t->batch;
@@ -99,7 +99,7 @@ static int room_for(struct invocation *t, size_t size)
         return piece_begin(t) ? 0 : cancel(t, KVS_ENOMEM);
     }
     if ((t->slices != NULL && may_have_pieces(t->p)) ||
-        (t->p->leo - t->unit.leo < KVS_UNIT_WRITES_MAX && all <= KVS_UNIT_SIZE_MAX)) {
+        (t->p->items.leo - t->unit.leo < KVS_UNIT_WRITES_MAX && all <= KVS_UNIT_SIZE_MAX)) {
         return 0;
     }
     return t->is_paced && may_have_pieces(t->p) ? cancel(t, CALL_IS_LONG) : KVS_ETOOMANY;
@@ -113,7 +113,7 @@ int write_begin(struct invocation *t)
         return cancel(t, rc);
     }
     /* partition_run has sealed the open batch if necessary. */
-    t->batch = t->slices != NULL ? batch_begin(t->p) : batch_open(t->p, 0);
+    t->batch = t->slices != NULL ? batch_begin(&t->p->log) : batch_open(&t->p->log, 0);
     if (t->batch == NULL) {
         return cancel(t, KVS_ENOMEM);
     }
@@ -197,18 +197,18 @@ static int write_op(struct invocation *t, struct write_op *op, uint32_t flags)
                             ? kvs_slice(NULL, 0)
                             : partition_key_for(t, op->key);
     /* A table that evicts makes room after the call. */
-    p->is_overdrawn = p->conf.limits.evicts || (flags & KVS_PUT_FREES) != 0;
-    is_repeated =
-        t->last != NULL && item_offset(t->last) >= t->unit.leo && item_offset(t->last) < p->leo;
+    p->eviction.is_overdrawn = p->conf.limits.evicts || (flags & KVS_PUT_FREES) != 0;
+    is_repeated = t->last != NULL && item_offset(t->last) >= t->unit.leo &&
+                  item_offset(t->last) < p->items.leo;
     size = t->batch->buf.len;
     result = op_write(p, t->batch, op, it, t->call->wb.arena);
     if (op_changed(result)) {
-        procedures_tell_writes(p, p->leo - 1);
+        procedures_tell_writes(p, p->items.leo - 1);
     }
     t->size += t->batch->buf.len - size;
     t->writes += op_changed(result) && !is_repeated;
-    p->is_overdrawn = 0;
-    p->work++;
+    p->eviction.is_overdrawn = 0;
+    p->items.work++;
     lookups_forget(t);
     t->txn.flags |= result == WRITE_LIMIT ? KVS_TXN_TABLE_FULL : 0;
     return write_code(result);
@@ -257,13 +257,13 @@ static void txn_undo(struct kvs_txn *txn)
 
 int batch_prepare(struct partition *p)
 {
-    if (skip_told(p) != 0) {
+    if (skip_told(&p->log) != 0) {
         return KVS_ENOMEM;
     }
-    if (p->open != NULL && batch_is_full(p->open)) {
-        batch_seal(p);
+    if (p->log.open != NULL && batch_is_full(p->log.open)) {
+        batch_seal(&p->log);
     }
-    return p->leo < p->told ? KVS_ENOSPC : 0;
+    return p->items.leo < p->log.told ? KVS_ENOSPC : 0;
 }
 
 void writes_offer(struct invocation *t)

@@ -9,23 +9,23 @@
 
 int draft_open(struct partition *p, uint64_t bytes, struct draft *ret_d)
 {
-    int rc = write_is_possible(p);
+    int rc = write_is_possible(&p->log);
     struct batch *b;
 
     if (rc != 0) {
         return rc;
     }
-    b = skip_told(p) != 0 ? NULL : batch_open(p, bytes);
+    b = skip_told(&p->log) != 0 ? NULL : batch_open(&p->log, bytes);
     if (b == NULL) {
         return KVS_ENOMEM;
     }
-    *ret_d = (struct draft){b, p->leo, b->buf.len, b->append.count};
+    *ret_d = (struct draft){b, p->items.leo, b->buf.len, b->append.count};
     return 0;
 }
 
 uint32_t draft_count(const struct partition *p, const struct draft *d)
 {
-    return (uint32_t)(p->leo - d->leo);
+    return (uint32_t)(p->items.leo - d->leo);
 }
 
 int draft_add(struct partition *p, const struct draft *d, const struct record *r)
@@ -39,13 +39,13 @@ int draft_add(struct partition *p, const struct draft *d, const struct record *r
         return KVS_ETOOBIG;
     }
     if (record_reserve(&b->buf, r) != 0 ||
-        record_apply(p, r, p->conf.leader_epoch, p->leo, NULL) != 0) {
+        record_apply(p, r, p->conf.leader_epoch, p->items.leo, NULL) != 0) {
         return KVS_ENOMEM;
     }
     record_put(&b->buf, r);
     b->append.count++;
     b->adds |= r->kind == RECORD_PUT || r->kind == RECORD_TOUCH;
-    p->written++;
+    p->log.written++;
     return 0;
 }
 
@@ -55,11 +55,11 @@ int draft_note(struct partition *p, const struct draft *d, struct kvs_slice key,
     const struct record r = {.kind = RECORD_PUT,
                              .key = key,
                              .partition_key = partition_key,
-                             .content_type = p->types[TYPE_NOTE],
+                             .content_type = p->items.types[TYPE_NOTE],
                              .value = value};
 
     p->times.stamp++; /* T15 */
-    return disk_is_full(p) ? KVS_ENOSPC : draft_add(p, d, &r);
+    return disk_is_full(&p->log) ? KVS_ENOSPC : draft_add(p, d, &r);
 }
 
 int draft_unnote(struct partition *p, const struct draft *d, const struct item *note)
@@ -81,7 +81,7 @@ int draft_remember(struct partition *p, const struct draft *d, const struct requ
                        .key = name->key,
                        .hash = name->hash,
                        .time_ms = kvs_latest_ms(p->host)};
-    int is_alone = p->leo == d->leo, rc;
+    int is_alone = p->items.leo == d->leo, rc;
     char home[RESULTS_HOME_SIZE];
     struct kvs_buf results;
 
@@ -114,8 +114,8 @@ int draft_date(struct partition *p, const struct draft *d, const struct origin *
     } else {
         b->buf.len = d->len;
         kvs_buf_append(&b->buf, dated.ptr, dated.len);
-        times_note(p, origin);
-        times_limit(b, origin->time_ms);
+        times_note(&p->log, origin);
+        times_limit(p, b, origin->time_ms);
     }
     kvs_buf_fini(&dated);
     return rc;
@@ -124,31 +124,31 @@ int draft_date(struct partition *p, const struct draft *d, const struct origin *
 void draft_keep(struct partition *p, const struct draft *d)
 {
     event_write_kept(p, d->leo);
-    post_growth(p);
+    post_growth(&p->items);
 }
 
 int draft_end(struct partition *p, const struct draft *d, struct write_batch *wb)
 {
     draft_keep(p, d);
-    wb->is_read = p->leo == d->leo;
-    return wait_or_answer(p, wb);
+    wb->is_read = p->items.leo == d->leo;
+    return wait_or_answer(&p->log, wb);
 }
 
 int partition_await_commit(struct partition *p, struct write_batch *wb)
 {
     wb->is_read = 0;
-    return wait_or_answer(p, wb);
+    return wait_or_answer(&p->log, wb);
 }
 
 int partition_await_log(struct partition *p, struct write_batch *wb)
 {
-    if (p->closing || !takes_writes(p)) {
-        return p->closing ? KVS_ECANCELED : KVS_ENOTLEADER;
+    if (p->log.closing || !takes_writes(&p->log)) {
+        return p->log.closing ? KVS_ECANCELED : KVS_ENOTLEADER;
     }
-    if (p->refuse_all && p->hw < p->leo) {
+    if (p->log.refuse_all && p->items.hw < p->items.leo) {
         return KVS_ENOREPLICAS;
     }
     wb->acks = 2;
     wb->is_read = 1;
-    return wait_or_answer(p, wb);
+    return wait_or_answer(&p->log, wb);
 }

@@ -16,7 +16,7 @@ void delete_ends_note(struct partition *p, const struct item *tombstone)
 {
     uint64_t *end = delete_end_of(p, hold_of_name(item_name(tombstone)));
 
-    *end = *end > p->leo ? *end : p->leo + 1; /* a rollback may have lowered leo */
+    *end = *end > p->items.leo ? *end : p->items.leo + 1; /* a rollback may have lowered leo */
 }
 
 struct version partition_locate(struct partition *p)
@@ -24,16 +24,16 @@ struct version partition_locate(struct partition *p)
     if (p->delete_ends == NULL) {
         p->delete_ends = kvs_xcalloc(p->host, &storage_other, sizeof *p->delete_ends);
         for (size_t i = 0; i < KVS_ARRAY_COUNT(p->delete_ends->offsets); i++) {
-            p->delete_ends->offsets[i] = p->leo;
+            p->delete_ends->offsets[i] = p->items.leo;
         }
     }
-    return (struct version){p->conf.leader_epoch, p->hw};
+    return (struct version){p->conf.leader_epoch, p->items.hw};
 }
 
 int partition_unchanged_since(struct partition *p, const struct write_op *op,
                               struct version *ret_since)
 {
-    const struct item *it = newest_version(p, op->key, op->partition_key);
+    const struct item *it = newest_version(&p->items, op->key, op->partition_key);
 
     if (it != NULL && item_expired(it, kvs_now_ms(p->host))) {
         return 0; /* no record says when that has happened */

@@ -30,7 +30,7 @@ struct item *note_find(const struct partition *p, enum note_kind kind, uint64_t 
                        struct kvs_slice partition_key)
 {
     char room[NOTE_KEY_SIZE];
-    struct item *it = newest_version(p, note_key(kind, attempt, room), partition_key);
+    struct item *it = newest_version(&p->items, note_key(kind, attempt, room), partition_key);
 
     return it != NULL && it->type == TYPE_NOTE ? it : NULL;
 }
@@ -204,9 +204,9 @@ void note_count(struct partition *p, const struct item *note, int sign)
     if (note_of(note).kind == NOTE_INTENT) {
         struct intent intent = intent_of(note);
 
-        p->intended_count += one * intent.added_count;
-        p->intended_bytes += one * intent.added_bytes;
-        p->intent_bytes += one * item_value_len(note);
+        p->items.intended_count += one * intent.added_count;
+        p->items.intended_bytes += one * intent.added_bytes;
+        p->items.intent_bytes += one * item_value_len(note);
     }
 }
 
@@ -274,14 +274,15 @@ void partition_notes_due(struct partition *p, void (*fn)(void *arg, const struct
     uint64_t now_ns = kvs_mono_ns(p->host), last = 0;
     uint32_t count = 0;
 
-    if (p->holds == NULL || !takes_writes(p) || !partition_knows_committed(p) || p->closing) {
+    if (p->holds == NULL || !takes_writes(&p->log) || !log_knows_committed(&p->log) ||
+        p->log.closing) {
         return;
     }
     for (struct holder *h = TAILQ_FIRST(&p->holds->notes); h != NULL && count < DUE_MAX;
          h = TAILQ_NEXT(h, link)) {
         struct note_view view;
 
-        if (h->due_ns > now_ns || item_pending(p, h->note) ||
+        if (h->due_ns > now_ns || item_pending(&p->items, h->note) ||
             (h->note->flags & ITEM_SUPERSEDED) != 0) {
             continue;
         }

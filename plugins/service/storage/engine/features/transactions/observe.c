@@ -49,8 +49,8 @@ int partition_observe(struct partition *p, struct write_batch *wb, uint64_t read
     uint64_t now_ms = kvs_now_ms(p->host);
     int rc;
 
-    if (p->closing || !takes_writes(p)) {
-        return p->closing ? KVS_ECANCELED : KVS_ENOTLEADER;
+    if (p->log.closing || !takes_writes(&p->log)) {
+        return p->log.closing ? KVS_ECANCELED : KVS_ENOTLEADER;
     }
     rc = ops_run(p, NULL, wb, now_ms);
     return rc != 0 || read == 0 ? rc : observer_begin(p, wb, read, now_ms);
@@ -60,15 +60,17 @@ int partition_await_reads(struct partition *p, struct write_batch *wb)
 {
     int rc;
 
-    for (uint32_t i = 0; (p->hw < p->leo || may_lack_renewals(p)) && i < wb->count; i++) {
-        const struct item *it = newest_version(p, wb->ops[i].key, wb->ops[i].partition_key);
+    for (uint32_t i = 0;
+         (p->items.hw < p->items.leo || may_lack_renewals(&p->log)) && i < wb->count; i++) {
+        const struct item *it = newest_version(&p->items, wb->ops[i].key, wb->ops[i].partition_key);
 
-        if (it != NULL && (item_pending(p, it) || version_undecided(p, it, kvs_now_ms(p->host)))) {
-            return cannot_decide_expiry(p) ? KVS_ENOTLEADER : partition_await_log(p, wb);
+        if (it != NULL &&
+            (item_pending(&p->items, it) || version_undecided(p, it, kvs_now_ms(p->host)))) {
+            return cannot_decide_expiry(&p->log) ? KVS_ENOTLEADER : partition_await_log(p, wb);
         }
     }
-    rc = confirm_batch(p, wb);
-    return rc != 0 && partition_too_few(p) ? KVS_ENOREPLICAS : rc;
+    rc = confirm_batch(&p->log, wb);
+    return rc != 0 && log_has_too_few(&p->log) ? KVS_ENOREPLICAS : rc;
 }
 
 int partition_is_unchanged(struct partition *p, uint64_t read)

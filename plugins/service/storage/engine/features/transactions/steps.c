@@ -9,8 +9,8 @@
 /* Lets the open batch wait for the next request or upkeep, if it has only these records. */
 static void batch_defer(const struct partition *p, int was_unawaited)
 {
-    if (was_unawaited && p->open != NULL && p->conf.replicated) {
-        p->open->may_wait = 1;
+    if (was_unawaited && p->log.open != NULL && p->conf.replicated) {
+        p->log.open->may_wait = 1;
     }
 }
 
@@ -79,16 +79,16 @@ static uint32_t growth(uint64_t before, uint64_t after)
  * items are held, so a trial shows how much that will be. */
 static int intent_measure(struct partition *p, struct batch *b, struct intent *intent)
 {
-    const struct draft trial = {b, p->leo, b->buf.len, b->append.count};
-    uint64_t count = p->item_count, bytes = p->key_bytes + p->value_bytes;
+    const struct draft trial = {b, p->items.leo, b->buf.len, b->append.count};
+    uint64_t count = p->items.item_count, bytes = p->items.key_bytes + p->items.value_bytes;
     int rc;
 
     if (p->conf.limits.max_items == 0 && p->conf.limits.max_bytes == 0) {
         return 0;
     }
     rc = records_add(p, &trial, intent->records, &(struct origin){0});
-    intent->added_count = growth(count, p->item_count);
-    intent->added_bytes = growth(bytes, p->key_bytes + p->value_bytes);
+    intent->added_count = growth(count, p->items.item_count);
+    intent->added_bytes = growth(bytes, p->items.key_bytes + p->items.value_bytes);
     draft_undo(p, &trial);
     return rc;
 }
@@ -134,7 +134,7 @@ static int intents_write(struct partition *p, const struct draft *d, struct prep
         struct kvs_slice own;
 
         end = group_end(wb, begin);
-        *v = (struct vote){partition_key_of(ops), {p->conf.leader_epoch, p->leo}, 0, 0};
+        *v = (struct vote){partition_key_of(ops), {p->conf.leader_epoch, p->items.leo}, 0, 0};
         own = records_take(&records, ops, end - begin, &v->change_count);
         for (uint32_t i = 0; i < end - begin; i++) {
             version_defer(&ops[i].version, first, prep->first_number + prep->vote_count);
@@ -152,7 +152,7 @@ int partition_prepare(struct partition *p, struct preparation *prep)
     struct write_batch *wb = prep->wb;
     struct kvs_buf records;
     struct draft d;
-    int rc = write_is_possible(p);
+    int rc = write_is_possible(&p->log);
 
     prep->vote_count = 0;
     if (rc != 0) {
@@ -224,7 +224,8 @@ static int first_remember(struct partition *p, const struct draft *d,
 static struct item *intent_find(const struct partition *p, uint64_t attempt, const struct vote *v)
 {
     struct item *note = note_find(p, NOTE_INTENT, attempt, v->partition_key);
-    struct version version = note == NULL ? (struct version){0} : item_stored_version(p, note);
+    struct version version =
+        note == NULL ? (struct version){0} : item_stored_version(&p->items, note);
 
     return version.epoch == v->version.epoch && version.offset == v->version.offset ? note : NULL;
 }
@@ -244,16 +245,16 @@ int partition_apply(struct partition *p, const struct origin *origin, const stru
         *ret_first = first_recall(p, name.key);
         return 0;
     }
-    rc = p->refuse_all ? KVS_ENOREPLICAS : draft_open(p, item_value_len(note), &d);
+    rc = p->log.refuse_all ? KVS_ENOREPLICAS : draft_open(p, item_value_len(note), &d);
     if (rc != 0) {
         return rc;
     }
     note = intent_find(p, origin->id, vote); /* the journal may have refused the former batch */
     records = note == NULL ? kvs_slice(NULL, 0) : intent_of(note).records;
-    if (note == NULL || (records.len > 0 && disk_is_full(p))) {
+    if (note == NULL || (records.len > 0 && disk_is_full(&p->log))) {
         return KVS_ENOSPC;
     }
-    *ret_first = (struct version){p->conf.leader_epoch, p->leo};
+    *ret_first = (struct version){p->conf.leader_epoch, p->items.leo};
     rc = records_add(p, &d, records, origin);
     rc = rc != 0 ? rc : draft_unnote(p, &d, note);
     if (rc == 0 && remembers && records.len > 0) {
@@ -298,7 +299,7 @@ int partition_abort(struct partition *p, uint64_t attempt)
 
 int partition_attempt_open(struct partition *p, uint64_t attempt)
 {
-    int rc = write_is_possible(p);
+    int rc = write_is_possible(&p->log);
     struct holder *h = rc != 0 ? NULL : holder_new(p, HOLDER_ATTEMPT, attempt, kvs_slice(NULL, 0));
 
     if (h == NULL) {
@@ -331,10 +332,10 @@ int draft_decide(struct partition *p, const struct draft *d, uint64_t attempt,
 int partition_conclude(struct partition *p, uint64_t attempt, const struct request_name *name,
                        struct kvs_slice response)
 {
-    int is_unawaited = p->open == NULL || p->open->may_wait;
+    int is_unawaited = p->log.open == NULL || p->log.open->may_wait;
     const struct item *note;
     struct draft d;
-    int rc = p->long_call != NULL ? KVS_EBUSY : draft_open(p, response.len, &d);
+    int rc = p->procedures.long_call != NULL ? KVS_EBUSY : draft_open(p, response.len, &d);
 
     note = rc != 0 ? NULL : note_find(p, NOTE_DECISION, attempt, name->home_key);
     if (note == NULL) {
@@ -365,7 +366,7 @@ static int response_recall(const struct partition *p, const struct answer *a,
         return KVS_EREUSED;
     }
     ret->bytes = results_of_call(results);
-    ret->is_committed = a->offset < p->hw;
+    ret->is_committed = a->offset < p->items.hw;
     if (results.len == 0) {
         return RECALLED_NOTHING; /* it has only claimed the key */
     }
@@ -393,6 +394,6 @@ int partition_recall_request(struct partition *p, const struct request_name *nam
         return trace_exists(p, name->key) ? RECALLED_TRACE : RECALLED_NOTHING;
     }
     ret->attempt = h->owner;
-    ret->is_committed = !item_pending(p, h->note);
+    ret->is_committed = !item_pending(&p->items, h->note);
     return d.name.hash == name->hash ? RECALLED_DECISION : KVS_EREUSED;
 }

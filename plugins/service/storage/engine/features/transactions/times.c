@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The times that a partition gives to transactions (T12), and what it promises to the archive about
- * them (T13); see times.h and partition_private.h. */
+ * them (T13); see times.h. */
 #include "times.h"
 
 #include "features/transactions/transactions_private.h"
@@ -23,33 +23,33 @@ uint64_t partition_floor(struct partition *p)
 {
     uint64_t now_ms = kvs_now_ms(p->host);
 
-    if (p->times.floor_ms > now_ms + AHEAD_MS_MAX) {
-        p->times.floor_ms = 0;
+    if (p->log.floor_ms > now_ms + AHEAD_MS_MAX) {
+        p->log.floor_ms = 0;
     }
-    raise_to(&p->times.floor_ms, now_ms);
-    return p->times.floor_ms;
+    raise_to(&p->log.floor_ms, now_ms);
+    return p->log.floor_ms;
 }
 
 void times_lead(struct partition *p)
 {
-    raise_to(&p->times.floor_ms, kvs_now_ms(p->host) + ELECTION_LEAD_MS);
+    raise_to(&p->log.floor_ms, kvs_now_ms(p->host) + ELECTION_LEAD_MS);
     p->times.stamp += kvs_mono_ns(p->host); /* a restart does not always change the epoch */
 }
 
 uint64_t partition_latest_transaction(struct partition *p)
 {
-    uint64_t now_ms = p->times.latest_ms == 0 ? 0 : kvs_now_ms(p->host);
+    uint64_t now_ms = p->log.latest_ms == 0 ? 0 : kvs_now_ms(p->host);
 
-    if (p->times.latest_ms > now_ms + AHEAD_MS_MAX) {
-        p->times.latest_ms = now_ms + ELECTION_LEAD_MS; /* it may have hidden a correct one */
+    if (p->log.latest_ms > now_ms + AHEAD_MS_MAX) {
+        p->log.latest_ms = now_ms + ELECTION_LEAD_MS; /* it may have hidden a correct one */
     }
-    return p->times.latest_ms;
+    return p->log.latest_ms;
 }
 
 /* A draft may have been undone, so that the log does not reach `end`. */
 static int is_uncommitted(const struct partition *p, const struct dated *d)
 {
-    return p->hw < d->end && p->hw < p->leo;
+    return p->items.hw < d->end && p->items.hw < p->items.leo;
 }
 
 /* Under constant load, some transaction is always uncommitted. So they are kept in two groups, of
@@ -65,13 +65,13 @@ static void dated_add(struct partition *p, uint64_t time_ms)
     if (!is_uncommitted(p, newer) || time_ms < newer->earliest_ms) {
         newer->earliest_ms = time_ms;
     }
-    raise_to(&newer->end, p->leo);
+    raise_to(&newer->end, p->items.leo);
 }
 
-void times_limit(struct batch *b, uint64_t time_ms)
+void times_limit(struct partition *p, struct batch *b, uint64_t time_ms)
 {
     b->time_max_ms = b->time_max_ms != 0 && b->time_max_ms < time_ms ? b->time_max_ms : time_ms;
-    dated_add(b->p, time_ms);
+    dated_add(p, time_ms);
 }
 
 /* An intent has a holder until its removal is committed, so it also stands for its records while
@@ -82,7 +82,7 @@ uint64_t partition_complete_before(struct partition *p, uint64_t asked_ms)
     uint64_t before_ms = partition_floor(p);
 
     raise_to(&before_ms, earlier(asked_ms + 1, kvs_now_ms(p->host) + ELECTION_LEAD_MS));
-    p->times.floor_ms = before_ms;
+    p->log.floor_ms = before_ms;
     for (size_t i = 0; i < KVS_ARRAY_COUNT(p->times.dated); i++) {
         if (is_uncommitted(p, &p->times.dated[i])) {
             before_ms = earlier(before_ms, p->times.dated[i].earliest_ms);

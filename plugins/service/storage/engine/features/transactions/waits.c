@@ -329,7 +329,7 @@ void partition_holds_upkeep(struct partition *p)
 /* Only a leader makes requests wait. Otherwise they go on, and are sent elsewhere. */
 static int may_hold(const struct partition *p)
 {
-    return p->holds != NULL && takes_writes(p) && !p->closing;
+    return p->holds != NULL && takes_writes(&p->log) && !p->log.closing;
 }
 
 static enum hold_turn turn_now(struct partition *p, struct hold_wait *w)
@@ -463,7 +463,7 @@ enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint6
     const struct holder *obstacle;
     struct holder *h;
 
-    if (!takes_writes(p) || p->closing) {
+    if (!takes_writes(&p->log) || p->log.closing) {
         return turn_now(p, w);
     }
     h = holder_find(p, HOLDER_RELEASE, owner);

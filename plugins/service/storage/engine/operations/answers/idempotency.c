@@ -3,7 +3,7 @@
  * Remembers responses for a while, so that a client can safely repeat a request whose response was
  * lost. The responses are records of the log, so they are replicated and survive crashes. This file
  * keeps those that have an idempotency key, and passes those that have a number to senders.c. */
-#include "partition_private.h"
+#include "operations/operations.h"
 
 static struct kvs_slice answer_key(void *arg, const void *entry)
 {
@@ -17,22 +17,26 @@ int answers_init(struct partition *p)
 {
     struct kvs_index_conf conf = {.key_of = answer_key, .tag = &storage_other};
 
-    return p->conf.index->map_new(p->conf.index_self, &conf, &p->answers);
+    if (p->conf.index->map_new(p->conf.index_self, &conf, &p->answers.by_key) != 0) {
+        return KVS_ENOMEM;
+    }
+    p->items.posting.answers = p->answers.by_key;
+    return 0;
 }
 
 struct answer *answer_find(struct partition *p, struct kvs_slice key)
 {
-    return p->conf.index->get(p->answers, key);
+    return p->conf.index->get(p->answers.by_key, key);
 }
 
 int partition_knows_retries(const struct partition *p)
 {
-    return p->answer_bytes > 0 || p->traces != NULL;
+    return p->items.posting.answer_bytes > 0 || p->answers.traces != NULL;
 }
 
 static uint64_t *account_of(struct partition *p, const struct answer *a)
 {
-    return a->key_len > 0 ? &p->answer_bytes : &p->reply_bytes;
+    return a->key_len > 0 ? &p->items.posting.answer_bytes : &p->items.posting.reply_bytes;
 }
 
 static uint64_t inherited_size(const struct partition *p, const struct answer *a)
@@ -42,19 +46,19 @@ static uint64_t inherited_size(const struct partition *p, const struct answer *a
 
 void answers_recount(struct partition *p)
 {
-    p->inherited_bytes = 0;
-    for (const struct answer *a = p->answer_oldest; a != NULL; a = a->newer) {
-        p->inherited_bytes += inherited_size(p, a);
+    p->items.posting.inherited_bytes = 0;
+    for (const struct answer *a = p->answers.oldest; a != NULL; a = a->newer) {
+        p->items.posting.inherited_bytes += inherited_size(p, a);
     }
 }
 
 static void unlink_answer(struct partition *p, struct answer *a)
 {
     event_answer_leaving(p, a);
-    *(a->older != NULL ? &a->older->newer : &p->answer_oldest) = a->newer;
-    *(a->newer != NULL ? &a->newer->older : &p->answer_newest) = a->older;
-    p->answer_count--;
-    p->inherited_bytes -= inherited_size(p, a);
+    *(a->older != NULL ? &a->older->newer : &p->answers.oldest) = a->newer;
+    *(a->newer != NULL ? &a->newer->older : &p->answers.newest) = a->older;
+    p->answers.count--;
+    p->items.posting.inherited_bytes -= inherited_size(p, a);
 }
 
 /* Inserts a response into the list, which is sorted by offset. A response that is restored after a
@@ -65,11 +69,11 @@ static void link_answer(struct partition *p, struct answer *a, struct answer *ol
         older = older->older;
     }
     a->older = older;
-    a->newer = older != NULL ? older->newer : p->answer_oldest;
-    *(a->older != NULL ? &a->older->newer : &p->answer_oldest) = a;
-    *(a->newer != NULL ? &a->newer->older : &p->answer_newest) = a;
-    p->answer_count++;
-    p->inherited_bytes += inherited_size(p, a);
+    a->newer = older != NULL ? older->newer : p->answers.oldest;
+    *(a->older != NULL ? &a->older->newer : &p->answers.oldest) = a;
+    *(a->newer != NULL ? &a->newer->older : &p->answers.newest) = a;
+    p->answers.count++;
+    p->items.posting.inherited_bytes += inherited_size(p, a);
 }
 
 void answer_free(struct partition *p, struct answer *a)
@@ -119,14 +123,14 @@ void answer_remove(struct partition *p, struct answer *a)
     }
     if (replaced != NULL) {
         /* Cannot fail: it replaces an existing entry. */
-        (void)p->conf.index->put(p->answers, replaced, &old);
+        (void)p->conf.index->put(p->answers.by_key, replaced, &old);
     } else {
-        (void)p->conf.index->del(p->answers, kvs_slice(a->data, a->key_len));
+        (void)p->conf.index->del(p->answers.by_key, kvs_slice(a->data, a->key_len));
     }
     unlink_answer(p, a);
     answer_free(p, a);
     if (replaced != NULL) {
-        link_answer(p, replaced, p->answer_newest);
+        link_answer(p, replaced, p->answers.newest);
     }
 }
 
@@ -135,15 +139,15 @@ uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max)
 {
     uint32_t n = 0;
 
-    while (n < max && p->answer_oldest != NULL && p->answer_oldest->offset < p->purged &&
-           (p->answer_count > p->conf.idempotency_count_max ||
-            p->answer_oldest->time_ms < before_ms) &&
-           trace_leave(p, p->answer_oldest, kvs_now_ms(p->host)) == 0) {
-        answer_remove(p, p->answer_oldest);
+    while (n < max && p->answers.oldest != NULL && p->answers.oldest->offset < p->items.purged &&
+           (p->answers.count > p->conf.idempotency_count_max ||
+            p->answers.oldest->time_ms < before_ms) &&
+           trace_leave(p, p->answers.oldest, kvs_now_ms(p->host)) == 0) {
+        answer_remove(p, p->answers.oldest);
         n++;
     }
     if (n > 0) {
-        partition_post(p);
+        items_post(&p->items);
     }
     return n;
 }
@@ -182,7 +186,7 @@ static int answer_index(struct partition *p, struct answer *a)
 {
     void *old = NULL;
 
-    if (p->conf.index->put(p->answers, a, &old) != 0) {
+    if (p->conf.index->put(p->answers.by_key, a, &old) != 0) {
         return KVS_ENOMEM;
     }
     /* The new response replaces the claim of the same request, or, when the log is replayed over a
@@ -193,7 +197,7 @@ static int answer_index(struct partition *p, struct answer *a)
     }
     link_answer(p, a,
                 old != NULL && a->replaced->offset == a->offset ? a->replaced->older
-                                                                : p->answer_newest);
+                                                                : p->answers.newest);
     return 0;
 }
 
@@ -210,7 +214,7 @@ static int answer_add(struct partition *p, const struct record *r, uint64_t offs
     a->offset = offset;
     a->former = r->former;
     a->is_pending = 1;
-    if (ring_reserve(p, 1) != 0 || (r->kind == RECORD_ANSWER && answer_index(p, a) != 0)) {
+    if (ring_reserve(&p->items, 1) != 0 || (r->kind == RECORD_ANSWER && answer_index(p, a) != 0)) {
         answer_free(p, a);
         return KVS_ENOMEM;
     }
@@ -227,7 +231,7 @@ static int answer_add(struct partition *p, const struct record *r, uint64_t offs
         }
         s->logged_bytes = sender_needs(s);
     }
-    offsets_push(p, (struct pending){NULL, NULL, a});
+    offsets_push(&p->items, (struct pending){NULL, NULL, a});
     return 0;
 }
 
@@ -246,7 +250,7 @@ int answer_write(struct partition *p, struct batch *b, const struct record *r,
         answer_free(p, take_a);
         take_a = NULL;
     }
-    if (answer_add(p, r, p->leo, take_a) != 0) {
+    if (answer_add(p, r, p->items.leo, take_a) != 0) {
         b->buf.failed = 0; /* the buffer still has its contents */
         b->buf.len = len;
         return KVS_ENOMEM;
@@ -258,14 +262,14 @@ int answer_write(struct partition *p, struct batch *b, const struct record *r,
 
 void answers_free(struct partition *p)
 {
-    while (p->answer_oldest != NULL) {
-        struct answer *next = p->answer_oldest->newer;
+    while (p->answers.oldest != NULL) {
+        struct answer *next = p->answers.oldest->newer;
 
-        answers_drop(p, p->answer_oldest);
-        p->answer_oldest = next;
+        answers_drop(p, p->answers.oldest);
+        p->answers.oldest = next;
     }
-    if (p->answers != NULL) {
-        p->conf.index->map_free(p->answers);
+    if (p->answers.by_key != NULL) {
+        p->conf.index->map_free(p->answers.by_key);
     }
     senders_free(p);
     traces_free(p);

@@ -4,7 +4,7 @@
 #include "operations/answers/results.h"
 
 #include "kvs/hashing.h"
-#include "partition_private.h"
+#include "operations/operations.h"
 #include "redis_slots.h"
 
 #define HOME_COUNT 256u

@@ -8,7 +8,7 @@
  * responses, a replica raises the floor by itself, so no clock can make a call run twice.
  *
  * Source: client sessions in section 6.3 of the Raft thesis. */
-#include "partition_private.h"
+#include "operations/operations.h"
 
 #define BUCKET_BITS 6u
 #define BUCKETS     (1u << BUCKET_BITS)
@@ -33,7 +33,7 @@ static uint32_t bucket_of(uint64_t id)
 /* The link to the first sender of its bucket whose id is not lower. */
 static struct sender **place_of(const struct partition *p, uint64_t id)
 {
-    struct sender **at = &p->senders->buckets[bucket_of(id)];
+    struct sender **at = &p->answers.senders->buckets[bucket_of(id)];
 
     while (*at != NULL && (*at)->id < id) {
         at = &(*at)->next;
@@ -43,10 +43,11 @@ static struct sender **place_of(const struct partition *p, uint64_t id)
 
 struct sender *sender_from(const struct partition *p, uint64_t id)
 {
-    struct sender *s = p->senders == NULL ? NULL : *place_of(p, id);
+    struct sender *s = p->answers.senders == NULL ? NULL : *place_of(p, id);
 
-    for (uint32_t i = bucket_of(id) + 1; p->senders != NULL && s == NULL && i < BUCKETS; i++) {
-        s = p->senders->buckets[i];
+    for (uint32_t i = bucket_of(id) + 1; p->answers.senders != NULL && s == NULL && i < BUCKETS;
+         i++) {
+        s = p->answers.senders->buckets[i];
     }
     return s;
 }
@@ -88,7 +89,7 @@ void reply_add(struct partition *p, struct sender *s, uint64_t number, struct an
     *(a->newer != NULL ? &a->newer->older : &s->newest) = a;
     s->offset = a->offset > s->offset ? a->offset : s->offset;
     s->bytes += answer_size(a);
-    p->reply_count++;
+    p->answers.reply_count++;
 }
 
 void reply_remove(struct partition *p, struct answer *a)
@@ -96,7 +97,7 @@ void reply_remove(struct partition *p, struct answer *a)
     *(a->older != NULL ? &a->older->newer : &a->sender->oldest) = a->newer;
     *(a->newer != NULL ? &a->newer->older : &a->sender->newest) = a->older;
     a->sender->bytes -= answer_size(a);
-    p->reply_count--;
+    p->answers.reply_count--;
     answer_free(p, a);
 }
 
@@ -124,8 +125,8 @@ void reply_committed(struct partition *p, struct answer *a)
 static void sender_free(struct partition *p, struct sender *s)
 {
     *place_of(p, s->id) = s->next;
-    p->senders->count--;
-    p->reply_bytes -= sizeof *s;
+    p->answers.senders->count--;
+    p->items.posting.reply_bytes -= sizeof *s;
     kvs_free(p->host, &storage_other, s, sizeof *s);
 }
 
@@ -149,19 +150,19 @@ struct sender *sender_hear(struct partition *p, uint64_t id, uint64_t floor)
 {
     struct sender *s;
 
-    if (p->senders == NULL) {
-        p->senders = kvs_xcalloc(p->host, &storage_other, sizeof *p->senders);
+    if (p->answers.senders == NULL) {
+        p->answers.senders = kvs_xcalloc(p->host, &storage_other, sizeof *p->answers.senders);
     }
     s = *place_of(p, id);
     if (s == NULL || s->id != id) {
-        if (p->senders->count >= SENDERS_MAX) {
+        if (p->answers.senders->count >= SENDERS_MAX) {
             sender_evict(p);
         }
         s = kvs_xcalloc(p->host, &storage_other, sizeof *s);
         *s = (struct sender){.next = *place_of(p, id), .id = id};
         *place_of(p, id) = s;
-        p->senders->count++;
-        p->reply_bytes += sizeof *s;
+        p->answers.senders->count++;
+        p->items.posting.reply_bytes += sizeof *s;
     }
     s->is_heard = 1;
     if (floor > s->floor) {
@@ -200,7 +201,7 @@ uint32_t senders_trim(struct partition *p, uint32_t max)
     uint64_t now_ms;
     uint32_t n = 0;
 
-    if (p->reply_count == 0) {
+    if (p->answers.reply_count == 0) {
         return 0;
     }
     now_ms = kvs_mono_ns(p->host) / 1000000u;
@@ -213,7 +214,7 @@ uint32_t senders_trim(struct partition *p, uint32_t max)
         n += replies_drop(p, s, max - n);
     }
     if (n > 0) {
-        partition_post(p);
+        items_post(&p->items);
     }
     return n;
 }
@@ -228,5 +229,5 @@ void senders_free(struct partition *p)
         }
         sender_free(p, s);
     }
-    kvs_free(p->host, &storage_other, p->senders, sizeof *p->senders);
+    kvs_free(p->host, &storage_other, p->answers.senders, sizeof *p->answers.senders);
 }

@@ -10,7 +10,7 @@
  * The traces form a queue in chunks, in the order in which they expire. One that was renewed while
  * it waited goes to the end when its turn comes. */
 #include "kvs/hashing.h"
-#include "partition_private.h"
+#include "operations/operations.h"
 
 #define CHUNK_COUNT 256u
 #define SAVED_SIZE  16u                          /* u64 hash; u32 number; u32 second */
@@ -144,23 +144,24 @@ static int traces_new(struct partition *p)
         kvs_free(p->host, &storage_other, q, sizeof *q);
         return KVS_ENOMEM;
     }
-    q->first = q->end = p->traces_end;
-    p->traces = q;
+    q->first = q->end = p->answers.traces_end;
+    p->answers.traces = q;
     return 0;
 }
 
 /* Must follow each change of the queue, so that the next post to the account has it. */
 static void traces_weigh(struct partition *p)
 {
-    const struct traces *q = p->traces;
+    const struct traces *q = p->answers.traces;
 
-    p->trace_bytes = q->chunk_count * CHUNK_COUNT * sizeof(struct trace) +
-                     q->capacity * sizeof(struct trace *) + p->conf.index->memory(q->by_hash);
+    p->items.posting.trace_bytes = q->chunk_count * CHUNK_COUNT * sizeof(struct trace) +
+                                   q->capacity * sizeof(struct trace *) +
+                                   p->conf.index->memory(q->by_hash);
 }
 
 void traces_free(struct partition *p)
 {
-    struct traces *q = p->traces;
+    struct traces *q = p->answers.traces;
 
     if (q == NULL) {
         return;
@@ -172,9 +173,9 @@ void traces_free(struct partition *p)
         }
     }
     kvs_free(p->host, &storage_other, q->chunks, q->capacity * sizeof(struct trace *));
-    p->traces_end = q->end;
-    p->traces = NULL;
-    p->trace_bytes = 0;
+    p->answers.traces_end = q->end;
+    p->answers.traces = NULL;
+    p->items.posting.trace_bytes = 0;
     kvs_free(p->host, &storage_other, q, sizeof *q);
 }
 
@@ -187,7 +188,9 @@ int trace_has_expired(const struct partition *p, const struct trace *t, uint64_t
 
 static struct trace *trace_find(const struct partition *p, const struct trace *like)
 {
-    return p->traces == NULL ? NULL : p->conf.index->get(p->traces->by_hash, hash_of(NULL, like));
+    return p->answers.traces == NULL
+               ? NULL
+               : p->conf.index->get(p->answers.traces->by_hash, hash_of(NULL, like));
 }
 
 static int trace_merge(struct partition *p, struct trace t)
@@ -201,10 +204,10 @@ static int trace_merge(struct partition *p, struct trace t)
         known->second = t.second > known->second ? t.second : known->second;
         return 0;
     }
-    if (p->traces == NULL && traces_new(p) != 0) {
+    if (p->answers.traces == NULL && traces_new(p) != 0) {
         return KVS_ENOMEM;
     }
-    rc = queue_push(p, p->traces, t);
+    rc = queue_push(p, p->answers.traces, t);
     traces_weigh(p);
     return rc;
 }
@@ -223,7 +226,7 @@ int trace_exists(const struct partition *p, struct kvs_slice key)
     struct trace wanted;
     const struct trace *t;
 
-    if (p->traces == NULL || key.ptr == NULL) {
+    if (p->answers.traces == NULL || key.ptr == NULL) {
         return 0;
     }
     wanted = trace_of(key);
@@ -233,7 +236,7 @@ int trace_exists(const struct partition *p, struct kvs_slice key)
 
 uint32_t traces_trim(struct partition *p, uint64_t now_ms, uint32_t max)
 {
-    struct traces *q = p->traces;
+    struct traces *q = p->answers.traces;
     uint32_t n = 0;
 
     for (; q != NULL && n < max && q->first < q->end; n++) {
@@ -257,7 +260,7 @@ uint32_t traces_trim(struct partition *p, uint64_t now_ms, uint32_t max)
         traces_weigh(p);
     }
     if (n > 0) {
-        partition_post(p);
+        items_post(&p->items);
     }
     return n;
 }
@@ -266,7 +269,7 @@ uint32_t traces_trim(struct partition *p, uint64_t now_ms, uint32_t max)
 
 const struct trace *trace_next(const struct partition *p, uint64_t *place)
 {
-    const struct traces *q = p->traces;
+    const struct traces *q = p->answers.traces;
 
     if (q == NULL) {
         return NULL;
@@ -293,7 +296,7 @@ int traces_load(struct partition *p, struct kvs_slice saved)
     struct kvs_reader in = kvs_read_begin(saved);
     int rc = saved.len % SAVED_SIZE == 0 ? 0 : KVS_ECORRUPT;
 
-    p->saves_traces = 1;
+    p->answers.saves_traces = 1;
     while (rc == 0 && in.rest.len > 0) {
         struct trace t = {.hash = kvs_read_u64(&in)};
 
@@ -306,5 +309,5 @@ int traces_load(struct partition *p, struct kvs_slice saved)
 
 void partition_save_traces(struct partition *p)
 {
-    p->saves_traces = 1;
+    p->answers.saves_traces = 1;
 }
