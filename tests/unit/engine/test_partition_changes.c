@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Following the changes of a partition (engine/changes.c): a follower receives exactly the
+ * Following the changes of a partition (engine/features/changes.c): a follower receives exactly the
  * committed log, and a copy made together with the changes ends up equal. */
 #include <setjmp.h>
 #include <stdarg.h>

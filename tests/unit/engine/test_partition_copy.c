@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Copies of a partition as of one moment (engine/copy.c) are compared with what readers saw at that
+ * Copies of a partition as of one moment (engine/features/copy.c) are compared with what readers saw at that
  * moment, while writes arrive, become durable and fail. */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Waiting for a change of an item (engine/watch.c): which waiters are woken, when, and by what. */
+ * Waiting for a change of an item (engine/features/watch.c): which waiters are woken, when, and by what. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

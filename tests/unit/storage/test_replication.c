@@ -602,7 +602,7 @@ static void test_replication__recent_batches__give_way_once_committed(void **sta
         kvs_mock_enter(w.node[0].mock, REPLICA_LOOP);
         partition_slim(p);
         partition_trim_recent(p, 0);
-        assert_int_equal(cache_find(p, replica_leo(&w, 0) - 20) == NULL, is_committed);
+        assert_int_equal(cache_find(&p->log, replica_leo(&w, 0) - 20) == NULL, is_committed);
         replica_fence(&w, 2);
         replica_maps(&w);
         replica_settle(&w);
@@ -651,7 +651,7 @@ static void test_replication__r21_leader_without_history__gives_way_to_a_fuller_
     assert_int_equal(partition_last_epoch(replica_partition(&w, 1)), w.leader_epoch);
 
     assert_true(replica_restart(&w, 2));
-    replica_partition(&w, 2)->epoch_count = 0; /* as after a damaged snapshot */
+    replica_partition(&w, 2)->log.epoch_count = 0; /* as after a damaged snapshot */
     w.node[2].placement.probation_epoch = w.leader_epoch;
     w.isr = 1u << 2;
     replica_elect(&w, 2);

@@ -390,7 +390,7 @@ struct write_batch {
  *   KVS_ENOMEM */
 int partition_write(struct partition *p, struct write_batch *wb);
 
-/* ---- replication (replica.c) ----------------------------------------------------------------- */
+/* ---- replication ----------------------------------------------------------------------------- */
 
 /* A partition with a single replica starts as leader. Others start without a role. */
 enum partition_role { PARTITION_IDLE = 0, PARTITION_LEADER = 1, PARTITION_FOLLOWER = 2 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * B9: the traces of recent writes on their way through a backup. A list of them has this form, with
- * the words of answers/saved.h:
+ * the words of engine/features/saved_traces.h:
  *
  *   {"traces":"WORD WORD ","partition":3,"of":16,"until":1767225600000}
  *

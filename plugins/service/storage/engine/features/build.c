@@ -13,7 +13,7 @@
  * name one of them. Those values may also belong to items that have expired or been replaced. */
 #include <stdio.h>
 
-#include "features/features.h"
+#include "features/features_private.h"
 
 #define KEY_SHOWN_MAX 100u /* bytes */
 
@@ -66,7 +66,7 @@ static enum walk_next visit(void *arg, struct item *newest)
     }
     b->done += !b->evening;
     for (struct item *v = newest; v != NULL && b->rc == 0; v = version_older(&p->items, v)) {
-        if (!is_marked(&p->items, v) && !b->evening) {
+        if (!item_is_marked(&p->items, v) && !b->evening) {
             b->rc = secondary_add(&p->items, b->index, v);
         }
         if (b->rc == 0) {

@@ -10,7 +10,7 @@
  * log and the items: it first returns the changes of items that were already copied. When there are
  * none left, it returns the next items. So the client misses no deletes, and never sees an older
  * version after a newer one. */
-#include "features/features.h"
+#include "features/features_private.h"
 #include "features/saved_traces.h"
 #include "following.h"
 

@@ -4,7 +4,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "features/features.h"
+#include "features/features_private.h"
 
 #define DIGEST_BYTES (1u << 20) /* maximum bytes read in one step */
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The share of the cleaning; see clean.h. */
-#include "features/features.h"
+#include "features/features_private.h"
 #include "features/procedures/procedures.h"
 
 #define SLICE_ITEMS 200u

@@ -11,7 +11,7 @@
  * partition's flag, too. The next copy starts by inverting the partition's flag. That works only if
  * all versions have the same flag, so a copy must always be completed, even if it is no longer
  * needed. */
-#include "features/features.h"
+#include "features/features_private.h"
 
 static void give(struct partition *p, struct item *it)
 {

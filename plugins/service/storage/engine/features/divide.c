@@ -3,7 +3,7 @@
  * Divides the pages and batches of a partition among its children; see divide.h. */
 #include "features/divide.h"
 
-#include "features/features.h"
+#include "features/features_private.h"
 
 #define FOLLOWED_LOOKS 100u /* an only replica keeps recent batches for so many upkeeps */
 #define RECORD_COST    32   /* in addition to its bytes */

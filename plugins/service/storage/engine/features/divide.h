@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * What a partition gives to one of its children while its table is split (S3, S5); see
- * ../../splitting.md. The child gets the whole log, in which the records of other items are empty,
+ * splitting.md. The child gets the whole log, in which the records of other items are empty,
  * so it has the offsets and epochs of its parent, and the remembered responses for its items. */
 #ifndef STORAGE_DIVIDE_H
 #define STORAGE_DIVIDE_H

@@ -40,7 +40,7 @@ struct change_reader {
     /* If not NULL, puts and touches are only returned for items that were already copied. */
     const struct copied *copied;
     void (*take)(void *arg, const struct log_change *c);
-    void (*take_trace)(void *arg, struct kvs_slice word); /* B9: see answers/saved.h; or NULL */
+    void (*take_trace)(void *arg, struct kvs_slice word); /* B9: see saved_traces.h; or NULL */
     void *arg;
 };
 

@@ -6,7 +6,7 @@
  * of the slabs is unused, a walk through the index copies the items of such slabs into others. Only
  * the index and the expiry index point to an item whose record is purged; other items wait for the
  * next walk. */
-#include "features/features.h"
+#include "features/features_private.h"
 
 #define WASTE_PART 8u
 #define WASTE_MIN  (64u << 10) /* more than the last walk has left; less is not worth another */

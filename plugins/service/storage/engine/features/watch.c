@@ -14,7 +14,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "features/features.h"
+#include "features/features_private.h"
 
 #define WAKES_PER_ROUND 256u
 #define BUCKETS_MIN     16u

@@ -204,7 +204,7 @@ static inline struct version item_version(const struct items *items, const struc
     return version;
 }
 
-static inline int is_marked(const struct items *items, const struct item *it)
+static inline int item_is_marked(const struct items *items, const struct item *it)
 {
     return (it->flags & ITEM_MARK) == items->mark;
 }

@@ -72,6 +72,7 @@ void version_undo(struct items *items, const struct pending *e)
 {
     void *old;
 
+    KVS_ASSERT(items->host, (e->item->flags & ITEM_SUPERSEDED) == 0); /* the newest goes first */
     expiry_replace(items, e->item, e->previous);
     counters_add(items, e->item, -1);
     if (e->previous == NULL) {
@@ -103,6 +104,7 @@ static void bury(struct items *items, struct item *it)
 void version_purge(struct items *items, const struct pending *e)
 {
     if (e->previous != NULL) {
+        KVS_ASSERT(items->host, (e->previous->flags & ITEM_SUPERSEDED) != 0);
         items->work += item_value_len(e->previous) / WRITE_WORK_SIZE;
         item_drop(items, e->previous);
     }

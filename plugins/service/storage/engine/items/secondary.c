@@ -16,7 +16,7 @@
 
 int build_has(const struct items *items, const struct secondary *s, const struct item *it)
 {
-    return s->state == BUILD_READY || (s->state == BUILD_RUNNING && is_marked(items, it));
+    return s->state == BUILD_READY || (s->state == BUILD_RUNNING && item_is_marked(items, it));
 }
 
 void build_forget(struct items *items, const struct secondary *s)

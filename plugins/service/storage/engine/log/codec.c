@@ -87,7 +87,6 @@ void batch_pack(struct log *log, struct batch *b, uint64_t now_ms)
     kvs_batch_seal(b->buf.ptr, &h);
 }
 
-/* The checksum was good, so this is no damage, and nothing may be repaired or given up for it. */
 int undecodable(struct kvs_error *err, const char *what)
 {
     return kvs_err(

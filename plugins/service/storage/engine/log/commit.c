@@ -3,8 +3,6 @@
  * Moves the end of what is durable, and the high watermark. */
 #include "log/log.h"
 
-/* Called when all records below `end` are in the journal. Commits them if there is only one
- * replica, otherwise completes writes with acks=leader. */
 void durable_to(struct log *log, uint64_t end)
 {
     KVS_ASSERT(log->host, end <= sealed_end(log));

@@ -37,6 +37,8 @@ void batch_append(struct log *log, struct batch *b)
 {
     int rc;
 
+    KVS_ASSERT(log->host, !b->in_flight && b != log->open);
+    KVS_ASSERT(log->host, !log->is_occupied);
     b->append.cb = on_appended;
     b->append.batch = kvs_buf_slice(&b->buf);
     b->in_flight = 1;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The log of a partition: its batches on their way through the journal, their commit or truncation,
- * and the requests that wait for them. R1 to R25 are the rules in ../../replication.md.
+ * and the requests that wait for them. R1 to R25 are the rules in replication.md.
  *
  *   log.c      life cycle;  state.c  what the role and the offsets allow
  *   batches.c  the open batch;  codec.c  compression;  seal.c  when batches are sealed
@@ -190,6 +190,7 @@ int append_noop(struct log *log);
 /* Writes empty records at offsets whose records the journal has refused. Those records may have
  * been acknowledged (acks=none) or read uncommitted, and no version may be used twice. */
 int skip_told(struct log *log);
+/* See partition_slim. */
 void log_slim(struct log *log);
 /* Compresses a batch of the leader and writes its header. */
 void batch_pack(struct log *log, struct batch *b, uint64_t now_ms);
@@ -200,7 +201,8 @@ int batch_compress(const struct log *log, struct kvs_buf *buf);
  * bytes). */
 int batch_unpack(struct log *log, const struct kvs_batch_header *h, struct kvs_slice *payload,
                  char **ret_owned, struct kvs_error *err);
-/* Returns KVS_EFORMAT for data whose checksum was good. */
+/* Returns KVS_EFORMAT. The checksum was good, so this is no damage, and nothing may be repaired or
+ * given up for it. */
 int undecodable(struct kvs_error *err, const char *what);
 
 /* ---- seal.c ---------------------------------------------------------------------------------- */
@@ -247,6 +249,8 @@ int log_fetch(struct log *log, uint64_t from, uint64_t max_bytes, struct kvs_buf
 
 /* ---- commit.c, purge.c ----------------------------------------------------------------------- */
 
+/* Called when the journal has all records below `end`. Commits them if there is only one replica,
+ * and otherwise completes the writes with acks=leader. */
 void durable_to(struct log *log, uint64_t end);
 /* Commits the records below `hw` and completes the writes that wait for them. */
 void commit_to(struct log *log, uint64_t hw);
@@ -255,13 +259,15 @@ void commit_to(struct log *log, uint64_t hw);
 void purge_soon(struct log *log);
 /* Purges everything immediately. Called on any thread that has exclusive access. */
 void purge_all(struct log *log);
-/* Removes a partition from the list of its purger. */
+/* Removes the log from the list of its purger. */
 void purge_end(struct log *log);
 
 /* ---- truncate.c ------------------------------------------------------------------------------ */
 
-/* Removes the records from `offset` on, and their versions from the index. */
+/* Removes the records from `offset` on, and their versions from the index. On its own, it serves a
+ * writer that takes back records which no sealed batch has. */
 void roll_back(struct log *log, uint64_t offset);
+/* Removes the open batch and its records, if there is one. */
 void open_undo(struct log *log);
 /* Removes the records from `offset` on from memory, and ignores what the journal reports of their
  * batches. The caller decides what becomes of the writes that wait for them, and of the journal. */
@@ -303,7 +309,10 @@ void waiters_end(struct log *log, int rc);
  * become leader, so the writes that wait for them end only when records are committed at these
  * offsets again. */
 void waiters_lose(struct log *log, uint64_t offset);
+/* Fails the waiting writes whose records were truncated, as soon as other records are committed at
+ * their offsets. */
 void lost_look(struct log *log);
+/* See partition_give_up. */
 void log_give_up(struct log *log);
 
 /* ---- confirm.c ------------------------------------------------------------------------------- */
@@ -343,7 +352,9 @@ uint64_t log_diverged(const struct log *log, uint32_t epoch, uint64_t end);
 
 /* ---- times.c --------------------------------------------------------------------------------- */
 
+/* T12: a record of the log has this origin. */
 void times_note(struct log *log, const struct origin *origin);
+/* The time that the batch gets when it is sealed. */
 uint64_t times_of_batch(struct log *log, const struct batch *b, uint64_t now_ms);
 
 #endif

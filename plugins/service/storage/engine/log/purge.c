@@ -9,8 +9,8 @@
  * round, so that they cannot accumulate.
  *
  * Records are purged in the order of the log; until then the pending ring refers to them. Each
- * record passes through here exactly once, so this is also where requests that wait for a change
- * are notified. */
+ * record passes through here exactly once, so this is also where the features learn of it
+ * (event_purging). */
 #include "log/log.h"
 
 #define PURGE_WORK 512u /* default for the work in one round */

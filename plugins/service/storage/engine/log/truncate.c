@@ -41,6 +41,7 @@ void log_truncate(struct log *log, uint64_t offset)
     KVS_DASSERT(log->host, "R10",
                 offset >= log->items->hw || offset < log->recover_end ||
                     offset < log->superseded_end);
+    KVS_ASSERT(log->host, !log->is_occupied); /* its writer has to be stopped first */
     open_undo(log);
     for (struct batch *b = log->flight; b != NULL; b = b->next) {
         if (b->append.base_offset >= offset) {

@@ -54,7 +54,7 @@ static void answer_waiter(struct log *log, struct write_batch *wb)
     }
 }
 
-/* Completes the writes of a list that end below this offset. */
+/* Completes the writes of a list that end below *end, which their callbacks may change. */
 static void answer_list(struct log *log, struct write_batch **head, struct write_batch ***tail,
                         const uint64_t *end)
 {
@@ -137,8 +137,6 @@ void waiters_lose(struct log *log, uint64_t offset)
     }
 }
 
-/* Fails the waiting writes whose records were truncated, as soon as other records are committed at
- * their offsets. */
 void lost_look(struct log *log)
 {
     uint32_t epoch;

@@ -9,7 +9,7 @@
 #ifndef STORAGE_RECOVERY_H
 #define STORAGE_RECOVERY_H
 
-#include "features/features.h"
+#include "features/features_private.h"
 #include "recovery/replay.h"
 
 /* ---- snapshot.c ------------------------------------------------------------------------------ */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Shared by the files that run procedures; ../transaction.h is their interface.
+ * Shared by the files that run procedures; procedures.h is their interface.
  *
  *   run.c     a call from its beginning to its answer;  states.c  what procedures keep
  *   reads.c   the functions of kvs_txn that read;  writes.c  and those that write
@@ -12,7 +12,7 @@
 #ifndef STORAGE_CALLS_H
 #define STORAGE_CALLS_H
 
-#include "features/features.h"
+#include "features/features_private.h"
 
 /* A call gets no further unit after this time, or once its batch has so many records. */
 #define TURN_NS      2000000u

@@ -10,7 +10,7 @@
  * The partition is occupied until the call ends. Nothing else adds, moves or frees a version:
  * requests wait (turns.c), and the upkeep and the purge pause. What cannot wait, such as a change
  * of the role, stops the call first. Its records stay in batches of its own, which neither the
- * journal nor a follower sees before the end. Then they are appended as one unit (../unit.c). */
+ * journal nor a follower sees before the end. Then they are appended as one unit (log/unit.c). */
 #include "calls.h"
 #include "fiber.h"
 

@@ -2,8 +2,8 @@
  *
  * Runs procedures in a partition; kvs/procedure.h says what they can rely on.
  *
- * The records of a call are committed together: they are in one batch, or in one unit (unit.c). A
- * transaction notes whether it has seen anything that is not committed, tombstones included. If so,
+ * The records of a call are committed together: they are in one batch, or in one unit (log/unit.c).
+ * A call notes whether it has seen anything that is not committed, tombstones included. If so,
  * its response waits like that of a write. Otherwise it is a strong read (R14). */
 #ifndef STORAGE_PROCEDURES_H
 #define STORAGE_PROCEDURES_H
@@ -28,7 +28,7 @@ struct call_number {
 };
 
 struct invocation;
-/* Work of storage itself that needs a transaction. It returns what a procedure would. */
+/* Work of storage itself that needs a kvs_txn. It returns what a procedure would. */
 typedef int task_fn(struct invocation *t, struct kvs_error *err);
 
 struct procedure_call {

@@ -4,7 +4,7 @@
  *
  * Once procedures have used ROUND_NS of a loop for one partition, further requests for it wait, in
  * their order, until the loop has served its timers, its sockets and the other partitions. After
- * calls that took much longer, they also wait for the cleaning (space/clean.h). */
+ * calls that took much longer, they also wait for the cleaning (../clean.h). */
 #include "calls.h"
 
 #define ROUND_NS 5000000u

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Adds records to a write that can still be undone; see steps.h. write.c begins drafts that have
- * operations. */
+ * Adds records to a write that can still be undone; see steps.h. operations/write.c begins drafts
+ * that have operations. */
 #include "features/transactions/transactions_private.h"
 
 /* More than the header of a record, with an origin. */

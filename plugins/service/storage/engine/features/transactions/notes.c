@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * T1: intents and decisions are items, so the journal, snapshots, replication and splits carry them
- * unchanged. Each version of one has a holder; see holders.h.
+ * unchanged. Each version of one has a holder; see operations/holders.h.
  *
  *   key       NOTE_PREFIX, u8 kind, u64 attempt. The partition key is that of its items
  *   intent    u32 first id of the home's table, u64 floor, u32 items and u32 bytes that it adds,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * What a partition does so that backups, archives and deletions leave transactions whole. T12 to
- * T17 are the rules in ../transactions-backups.md. times.c has the times, and pauses.c the rest. */
+ * T17 are the rules in transactions-backups.md. times.c has the times, and pauses.c the rest. */
 #ifndef STORAGE_TIMES_H
 #define STORAGE_TIMES_H
 

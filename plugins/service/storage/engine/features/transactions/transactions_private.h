@@ -12,7 +12,7 @@
 #ifndef STORAGE_TRANSACTIONS_PRIVATE_H
 #define STORAGE_TRANSACTIONS_PRIVATE_H
 
-#include "features/features.h"
+#include "features/features_private.h"
 #include "features/transactions/holds.h"
 #include "features/transactions/steps.h"
 #include "operations/holders.h"

@@ -8,7 +8,7 @@
  *               the same with the result WITH_TEXT, then u8 result, varint length, bytes: what a
  *                 patch has selected, or why it has failed (J12)
  *               ELSEWHERE, varint: so many operations ran in other partitions
- *   a call    [HOMED, u8 flags, u8 home], then its response (calls/repeats.c)
+ *   a call    [HOMED, u8 flags, u8 home], then its response (features/procedures/repeats.c)
  *
  * A response does not have the keys of its items. The *home* of a key says in which 256th of its
  * root it lies, or of all slots; that is enough for a child to take only the results that a retry

@@ -9,8 +9,8 @@
  *   build.c         builds secondary indexes;  check.c  digests, and checks of indexes
  *   clean.c         the time that cleaning gets;  pack.c  gives back half-empty slabs
  *   divide.c        what a split gives to each child */
-#ifndef STORAGE_FEATURES_H
-#define STORAGE_FEATURES_H
+#ifndef STORAGE_FEATURES_PRIVATE_H
+#define STORAGE_FEATURES_PRIVATE_H
 
 #include "features/procedures/procedures.h"
 #include "operations/operations.h"
