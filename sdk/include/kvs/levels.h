@@ -19,12 +19,13 @@
 #define KVS_LEVEL_ROUNDS         11u /* a command without a key may have several rounds */
 #define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
 
-#define KVS_LEVEL_JOINT_RENAMES 12u /* several tables can be replaced in one step */
-#define KVS_LEVEL_EXACT_NUMBERS 12u /* the given entries of an index keep all digits */
-#define KVS_LEVEL_LATE_DROPS    12u /* an index without a path outlasts the check of a new one */
-#define KVS_LEVEL_PAUSES        12u /* a backup must pause transactions, or say that it need not */
-#define KVS_LEVEL_POSITIONS     12u /* a consistent read can say since when nothing has changed */
-#define KVS_LEVEL_PRECEDENCE    12u /* transactions take turns when memory is short */
-#define KVS_LEVEL_SAVED_TRACES  12u /* backups and the logs of restored tables have traces */
+#define KVS_LEVEL_JOINT_RENAMES  12u /* several tables can be replaced in one step */
+#define KVS_LEVEL_EXACT_NUMBERS  12u /* the given entries of an index keep all digits */
+#define KVS_LEVEL_LATE_DROPS     12u /* an index without a path outlasts the check of a new one */
+#define KVS_LEVEL_PAUSES         12u /* a backup must pause transactions, or say that it need not */
+#define KVS_LEVEL_POSITIONS      12u /* a consistent read can say since when nothing has changed */
+#define KVS_LEVEL_PRECEDENCE     12u /* transactions take turns when memory is short */
+#define KVS_LEVEL_EXPIRY_RECORDS 12u /* a delete among the writes of a call can be an expiry */
+#define KVS_LEVEL_SAVED_TRACES   12u /* backups and the logs of restored tables have traces */
 
 #endif

@@ -41,6 +41,19 @@ def test_http_and_the_change_feed_see_json(server, db):
     assert plain["content_type"] == "application/octet-stream"
 
 
+@pytest.mark.parametrize("write", ["JSON.SET k $ 1", "SET k 1 NX", "INCR k", "SADD k 1"])
+def test_the_change_feed_has_the_expiry_before_a_successor(server, db, write):
+    cursor, kinds = server.api("GET", db.path + "/changes")["next"], []
+    expired = [{"op": "put", "key": "k", "value": "0", "expires_at": 1}]
+    for _ in range(5):
+        server.api("POST", db.path + "/batch", expired)
+        assert not isinstance(db(*write.split()), resp.Error)
+    while kinds.count("put") < 10:
+        page = server.api("GET", f"{db.path}/changes?wait=5s&after={cursor}")
+        kinds, cursor = kinds + [c["kind"] for c in page["changes"]], page["next"]
+    assert kinds == ["put", "expire", "put"] * 5
+
+
 def test_an_item_from_http_is_a_document(server, db):
     text, kind = b'{\n  "b": 1.10,\n  "a": 1\n}\n', "application/geo+json"
     server.ask("PUT", db.path + "/items/k", text, [("Content-Type", kind)])

@@ -53,11 +53,16 @@ int partition_follows(const struct partition *p, struct version at)
 
 static uint32_t kind_of(const struct record *r, const struct kvs_batch_header *h)
 {
-    return r->kind == RECORD_PUT                 ? CHANGE_PUT
-           : r->kind == RECORD_TOUCH             ? CHANGE_TOUCH
-           : r->kind != RECORD_DELETE            ? 0
-           : (h->flags & KVS_BATCH_EXPIRES) != 0 ? CHANGE_EXPIRE
-                                                 : CHANGE_DELETE;
+    switch (r->kind) {
+    case RECORD_PUT:
+        return CHANGE_PUT;
+    case RECORD_TOUCH:
+        return CHANGE_TOUCH;
+    case RECORD_DELETE:
+        return r->is_expiry || (h->flags & KVS_BATCH_EXPIRES) != 0 ? CHANGE_EXPIRE : CHANGE_DELETE;
+    default:
+        return 0;
+    }
 }
 
 /* A client may have seen items beyond its cursor before it was interrupted, so it gets every

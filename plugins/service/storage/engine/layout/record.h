@@ -9,7 +9,8 @@
  *           TOUCH. From feature level 11
  *   PUT     varint, key; [varint, partition key]; [varint, content type]; [u64 expiry];
  *           [varint, explicit secondary keys]; varint, value
- *   DELETE  varint, key; [varint, partition key]
+ *   DELETE  varint, key; [varint, partition key]. From feature level 12, a flag can say that the
+ *           item had expired. The other expiries are in batches that have such a flag
  *   TOUCH   varint, key; [varint, partition key]; u64 expiry (0: never)
  *   NOOP    varint 0 (R11: the first record of a new leader). T12: one with an origin only keeps
  *           the time of a transaction, in a snapshot, or for a record that a split leaves out
@@ -73,6 +74,7 @@ struct record {
     uint64_t sender, floor, number; /* for REPLY */
     struct kvs_slice answers;       /* for both: the results; for TRACES: those */
     uint32_t former;                /* for PUT and ANSWER: it comes from a journal of format 1 */
+    uint32_t is_expiry; /* for DELETE: the next record replaces an item that had expired */
 };
 
 /* Makes room for the record, so that writing it cannot fail. After KVS_ENOMEM, b is unchanged. */

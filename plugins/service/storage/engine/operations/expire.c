@@ -42,9 +42,9 @@ void removals_seal(struct partition *p)
     }
 }
 
-int item_remove(struct partition *p, struct batch *b, const struct item *it)
+int removal_write(struct partition *p, struct batch *b, const struct item *it, uint32_t is_expiry)
 {
-    struct record r = {.kind = RECORD_DELETE};
+    struct record r = {.kind = RECORD_DELETE, .is_expiry = is_expiry};
     struct item_parts parts;
     char room[KVS_KEY_SIZE_MAX];
     struct item *tombstone;
@@ -71,6 +71,14 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
     }
     record_put(&b->buf, &r);
     b->append.count++;
+    return 0;
+}
+
+int item_remove(struct partition *p, struct batch *b, const struct item *it)
+{
+    if (removal_write(p, b, it, 0) != 0) {
+        return KVS_ENOMEM;
+    }
     b->expires = 1;
     event_item_removed(p, it);
     p->log.written++;

@@ -139,6 +139,8 @@ struct batch *removals_open(struct partition *p);
 void removals_seal(struct partition *p);
 /* Writes a delete record that no client has asked for. Returns 0 or KVS_ENOMEM. */
 int item_remove(struct partition *p, struct batch *b, const struct item *it);
+/* Only the version and the record of that, for any batch; see record.is_expiry. */
+int removal_write(struct partition *p, struct batch *b, const struct item *it, uint32_t is_expiry);
 /* Evicts as many items as this write needs, or fewer if it will be refused anyway. May shorten
  * it. */
 void room_make(struct partition *p, struct write_batch *wb);

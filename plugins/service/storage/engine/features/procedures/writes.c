@@ -2,12 +2,14 @@
  *
  * What procedures write, and how much; see calls.h. */
 #include "calls.h"
+#include "kvs/levels.h"
+#include "operations/draft.h"
 
 #define PIECE_COUNT       256u /* a unit that reaches its limits has about so many */
 #define PIECE_RECORDS_MAX 16384u
 #define PIECE_SIZE_MAX    (4u << 20)
 
-KVS_STATIC_ASSERT(TURN_RECORDS + KVS_UNIT_WRITES_MAX < KVS_BATCH_RECORD_MAX, "one batch");
+KVS_STATIC_ASSERT(TURN_RECORDS + KVS_UNIT_WRITES_MAX + 1 < KVS_BATCH_RECORD_MAX, "one batch");
 KVS_STATIC_ASSERT(2 * OPEN_BATCH_SIZE + KVS_UNIT_SIZE_MAX < KVS_BATCH_SIZE_MAX, "one batch");
 
 static struct savepoint savepoint(const struct invocation *t)
@@ -155,6 +157,45 @@ static int cache_holds(struct invocation *t, const struct write_op *op, const st
     return 1;
 }
 
+/* C11: executes a put that replaces an expired item. The record of the expiry comes first, so that
+ * the change feed has it. Procedures are told of both as one change. */
+static uint32_t expired_replace(struct invocation *t, struct write_op *op,
+                                const struct item *expired)
+{
+    struct partition *p = t->p;
+    struct draft d = {t->batch, p->items.leo, t->batch->buf.len, t->batch->append.count};
+    uint32_t result;
+
+    procedures_tell_removed(p, expired);
+    if (p->conf.limits.feature_level >= KVS_LEVEL_EXPIRY_RECORDS &&
+        removal_write(p, t->batch, expired, 1) != 0) {
+        return WRITE_NO_MEMORY;
+    }
+    result = op_write(p, t->batch, op, NULL, t->call->wb.arena);
+    if (!op_changed(result)) {
+        draft_undo(p, &d);
+        return result;
+    }
+    procedures_tell_change(p, KVS_CAUSE_WRITTEN, expired,
+                           pending_at(&p->items, p->items.leo - 1)->item);
+    return result;
+}
+
+/* `it` is the item as the call sees it, and t->last its newest version. */
+static uint32_t version_write(struct invocation *t, struct write_op *op, struct item *it)
+{
+    uint32_t result;
+
+    if (it == NULL && t->last != NULL && item_expired(t->last, t->txn.now_ms)) {
+        return expired_replace(t, op, t->last);
+    }
+    result = op_write(t->p, t->batch, op, it, t->call->wb.arena);
+    if (op_changed(result)) {
+        procedures_tell_writes(t->p, t->p->items.leo - 1);
+    }
+    return result;
+}
+
 static int write_op(struct invocation *t, struct write_op *op, uint32_t flags)
 {
     struct partition *p = t->p;
@@ -190,9 +231,6 @@ static int write_op(struct invocation *t, struct write_op *op, uint32_t flags)
     if (!room_allows(t, size, op->kind == WRITE_PUT ? flags : KVS_PUT_FREES)) {
         return KVS_ENOMEM;
     }
-    if (it == NULL && t->last != NULL && (t->last->flags & ITEM_TOMBSTONE) == 0) {
-        procedures_tell_removed(p, t->last); /* it has expired */
-    }
     op->partition_key = it == NULL && t->shares_parts && marker_is_shared(t, op)
                             ? kvs_slice(NULL, 0)
                             : partition_key_for(t, op->key);
@@ -201,10 +239,7 @@ static int write_op(struct invocation *t, struct write_op *op, uint32_t flags)
     is_repeated = t->last != NULL && item_offset(t->last) >= t->unit.leo &&
                   item_offset(t->last) < p->items.leo;
     size = t->batch->buf.len;
-    result = op_write(p, t->batch, op, it, t->call->wb.arena);
-    if (op_changed(result)) {
-        procedures_tell_writes(p, p->items.leo - 1);
-    }
+    result = version_write(t, op, it);
     t->size += t->batch->buf.len - size;
     t->writes += op_changed(result) && !is_repeated;
     p->eviction.is_overdrawn = 0;
