@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Copies of a partition as of one moment (engine/features/copy.c) are compared with what readers saw at that
- * moment, while writes arrive, become durable and fail. */
+ * Copies of a partition as of one moment (engine/features/copy.c) are compared with what readers
+ * saw at that moment, while writes arrive, become durable and fail. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

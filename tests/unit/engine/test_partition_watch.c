@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Waiting for a change of an item (engine/features/watch.c): which waiters are woken, when, and by what. */
+ * Waiting for a change of an item (engine/features/watch.c): which waiters are woken, when, and by
+ * what. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>

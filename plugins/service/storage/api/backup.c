@@ -3,7 +3,7 @@
  * A consistent copy of a partition, fetched page by page by `kvsctl backup`.
  *
  * The client starts a backup on all partitions at the same time, and then fetches pages from each
- * in turn. Items provided by the partition (engine/features/copy.c) wait here as JSON lines. A page is kept
+ * in turn. Items provided by the partition (its copy.c) wait here as JSON lines. A page is kept
  * until the next one is requested, so a lost response can be repeated. The last page is empty.
  *
  * Writes never wait for a backup. It is aborted if it is not fetched as fast as the partition

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Who reacts to each change of the items and of the log; see events.h. A new feature adds its reactions
- * here. Most of these functions run for every write, so each first tests whether a feature is in use. */
+ * Who reacts to each change of the items and of the log; see events.h. A new feature adds its
+ * reactions here. Most of these functions run for every write, so each first tests whether a
+ * feature is in use. */
 #include "recovery/recovery.h"
 
 int event_version_adding(struct items *items, const struct item *fresh)

@@ -797,9 +797,10 @@ const char *partition_codec(const struct partition *p); /* name of its codec, or
  * the same on all replicas and after a recovery. */
 uint64_t partition_digest(struct partition *p);
 /* Computes the same digest in slices between requests. The caller owns the walk, which must be
- * zeroed except for `items` (item_walk_init), and resets `items` in the end. Each call reads about `max` items,
- * or all of them if the table is unordered. Returns 1 while there is more; 0 when `sum` is the
- * digest; KVS_ECONFLICT if something was committed since the first call; KVS_ENOMEM. */
+ * zeroed except for `items` (item_walk_init), and resets `items` in the end. Each call reads about
+ * `max` items, or all of them if the table is unordered. Returns 1 while there is more; 0 when
+ * `sum` is the digest; KVS_ECONFLICT if something was committed since the first call;
+ * KVS_ENOMEM. */
 struct digest_walk {
     uint64_t sum, hw;
     struct item_walk items;
@@ -815,7 +816,8 @@ uint64_t partition_verify(struct partition *p);
  * indexes. The item is one that partition_copy_begin passes to `take`. */
 uint64_t partition_item_unindexed(struct partition *p, const struct item_view *item);
 /* Reads about `max` entries of secondary indexes and counts those that belong to no version. The
- * caller owns the walk, which must be zeroed except for `after` (kvs_buf_init), and frees `after`. Returns 1 while there is more, 0, or KVS_ENOMEM. */
+ * caller owns the walk, which must be zeroed except for `after` (kvs_buf_init), and frees `after`.
+ * Returns 1 while there is more, 0, or KVS_ENOMEM. */
 struct index_walk {
     uint64_t unbacked;
     uint32_t index, reserved;

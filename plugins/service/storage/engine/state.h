@@ -12,8 +12,8 @@
  *   items/       versions, their offsets, and the indexes
  *   layout/      formats
  *
- * The functions of items/ and log/ get only their own structures. partition.c has the life cycle, and
- * replication.c passes the service's questions on to the log. */
+ * The functions of items/ and log/ get only their own structures. partition.c has the life cycle,
+ * and replication.c passes the service's questions on to the log. */
 #ifndef STORAGE_STATE_H
 #define STORAGE_STATE_H
 

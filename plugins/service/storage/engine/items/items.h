@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * The items of a partition in memory: their versions, their indexes, and the offsets of the log that
- * decide which version a reader sees. This layer knows nothing of batches, roles or requests.
+ * The items of a partition in memory: their versions, their indexes, and the offsets of the log
+ * that decide which version a reader sees. This layer knows nothing of batches, roles or requests.
  *
  *   items.c      life cycle;  versions.c  makes, counts and finds versions
  *   ring.c       adds, undoes and purges versions;  offsets.h  changes the offsets

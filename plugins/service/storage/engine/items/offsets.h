@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * The only code that changes the offsets of a log. Everything else sees them as constants. An offset
- * that comes from a file or from another server must be checked before it is passed to these
+ * The only code that changes the offsets of a log. Everything else sees them as constants. An
+ * offset that comes from a file or from another server must be checked before it is passed to these
  * functions, because a failed assertion stops the server. */
 #ifndef STORAGE_OFFSETS_H
 #define STORAGE_OFFSETS_H

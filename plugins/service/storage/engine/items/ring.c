@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * The ring of the records that are not purged yet. It keeps the version that each has superseded. */
+ * The ring of the records that are not purged yet. It keeps the version that each has
+ * superseded. */
 #include "items/offsets.h"
 
 #define RING_KEPT 8192u /* a larger ring shrinks when it is nearly empty */

@@ -2,8 +2,8 @@
  *
  * A walk through the newest versions of all items, in steps between which the items may change.
  *
- * An ordered index is read in the order of its names. A hashed one is read with its scan(), which may
- * visit an item twice; without a scan(), it is read in one step. */
+ * An ordered index is read in the order of its names. A hashed one is read with its scan(), which
+ * may visit an item twice; without a scan(), it is read in one step. */
 #ifndef STORAGE_WALK_H
 #define STORAGE_WALK_H
 
@@ -33,9 +33,9 @@ void item_walk_init(struct item_walk *w, const struct kvs_host *host);
 void item_walk_reset(struct item_walk *w);
 /* Makes sure that no step fails until the next reset. Returns 0 or KVS_ENOMEM. */
 int item_walk_reserve(struct item_walk *w);
-/* Visits at most `max` items of an ordered index, or calls scan() at most so often. The visitor must
- * not change the index. Returns 1 at the end, and 0 if there is more. After KVS_ENOMEM, the next
- * step starts from the beginning. */
+/* Visits at most `max` items of an ordered index, or calls scan() at most so often. The visitor
+ * must not change the index. Returns 1 at the end, and 0 if there is more. After KVS_ENOMEM, the
+ * next step starts from the beginning. */
 int item_walk_step(const struct items *items, struct item_walk *w, uint32_t max, walk_fn *visit,
                    void *arg);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Applies a record that was written before: by a leader, in the journal, or as part of an intent. */
+ * Applies a record that was written before: by a leader, in the journal, or as part of an
+ * intent. */
 #include "operations/operations.h"
 
 static int no_memory(struct kvs_error *err)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Executes an operation: checks conditions and limits, creates the new version and its log record. */
+ * Executes an operation: checks conditions and limits, creates the new version and its log
+ * record. */
 #include <inttypes.h>
 #include <stdatomic.h>
 

@@ -16,7 +16,8 @@
 
 struct partition;
 
-/* Zeroed, it is at the beginning. The partition keeps the position, so it has one search at a time. */
+/* Zeroed, it is at the beginning. The partition keeps the position, so it has one search at a
+ * time. */
 struct skew {
     uint32_t has_begun, pass, group;
     uint64_t group_bytes, all_bytes;

@@ -120,7 +120,8 @@ struct trace {
 /* The trace of a response from this time. */
 struct trace trace_dated(struct kvs_slice key, uint64_t time_ms);
 int trace_has_expired(const struct partition *p, const struct trace *t, uint64_t now_ms);
-/* The first trace of the queue from *place on, or NULL. *place, which begins at 0, moves behind it. */
+/* The first trace of the queue from *place on, or NULL. *place, which begins at 0, moves behind
+ * it. */
 const struct trace *trace_next(const struct partition *p, uint64_t *place);
 
 /* Call it before a response is dropped. After KVS_ENOMEM, the response must stay. */
