@@ -239,8 +239,6 @@ void item_id_put(struct kvs_buf *b, const struct storage *s, uint32_t table_id,
 
 /* ---- backup_table.c -------------------------------------------------------------------------- */
 
-#define TABLE_FORMAT "kvs-table-1"
-
 /* Returns the whole table as one response, for transports that can send a response in pieces. */
 void backup_table(struct storage *s, struct kvs_request *req, const struct table *t);
 
@@ -454,7 +452,8 @@ enum {
     RESTORE_SEED,
     RESTORE_REPLACE,
     RESTORE_DRY_RUN,
-    RESTORE_SOURCE
+    RESTORE_SOURCE,
+    RESTORE_LOSE
 };
 
 /* changes/log.c. Sends a request to the replica on the server with this id. */

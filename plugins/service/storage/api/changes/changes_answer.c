@@ -175,7 +175,7 @@ static void put_traces(const struct feed *f, struct kvs_buf *b)
         struct kvs_slice line = line_next(&lines);
 
         if (is_trace(line)) {
-            kvs_buf_append_str(b, count++ == 0 ? ",\"recent\":" TRACES_BEGIN : "");
+            kvs_buf_append_str(b, count++ == 0 ? ",\"recent\":" TRACE_LIST_BEGIN : "");
             kvs_buf_append(b, line.ptr, line.len);
             kvs_buf_append_str(b, " ");
         }
