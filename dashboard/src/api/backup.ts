@@ -6,6 +6,13 @@ import type { Table } from './types.ts';
 
 export const FORMAT = 'kvs-table-1';
 
+/* The first line ends with the lists of traces of recent writes, if there are any. Tabs divide it
+ * into segments, as sdk/internal/encodings/trace_lists.h says. */
+export const RECENT_BEGIN = ',"recent":[\t';
+
+const LIST_BEGIN = new TextEncoder().encode('{"traces":"');
+const isTraceList = (page: Uint8Array) => LIST_BEGIN.every((byte, i) => page[i] === byte);
+
 const LOST = ['backup_not_found', 'backup_running', 'conflict'];
 const TRIES_MAX = 60;
 const PAUSE_MS = 1000;
@@ -31,6 +38,7 @@ const linesIn = (bytes: Uint8Array) => bytes.reduce((n, b) => n + Number(b === 0
 interface Copy {
   path: string;
   cursor?: string | null;
+  traced_cursor?: string; // with it, pages with a list of traces precede the items
 }
 
 async function* pagesOf(copy: Copy): AsyncGenerator<Response> {
@@ -57,11 +65,13 @@ async function pauseOf(copy: Copy): Promise<string> {
 }
 
 /* All partitions pause their transactions before the first copy begins, so none is saved in part. */
-async function begin(copies: Copy[], query: string): Promise<void> {
+async function begin(copies: Copy[], query: string, wantsTraces: boolean): Promise<void> {
   const pauses = await Promise.all(copies.map(pauseOf));
   const begun = await Promise.allSettled(
     copies.map(async (copy, i) => {
-      copy.cursor = (await callJson<Copy>('POST', copy.path + query + pauses[i])).cursor;
+      const first = await callJson<Copy>('POST', copy.path + query + pauses[i]);
+
+      copy.cursor = (wantsTraces && first.traced_cursor) || first.cursor;
     }),
   );
 
@@ -73,12 +83,12 @@ async function begin(copies: Copy[], query: string): Promise<void> {
 }
 
 /* Lets `read` read the copy of each partition. A copy is lost with its leader, and then all of them
- * begin again. `restart` is called before each attempt. */
+ * begin again. */
 export async function readCopies<T>(
   table: Table,
   query: string,
   read: (pages: AsyncIterable<Response>) => Promise<T>,
-  restart = () => {},
+  wantsTraces = false,
 ): Promise<T[]> {
   for (let tries = 1; ; tries++) {
     const results: T[] = [];
@@ -87,8 +97,7 @@ export async function readCopies<T>(
     }));
 
     try {
-      restart();
-      await begin(copies, `&of=${table.partitions}${query}`);
+      await begin(copies, `&of=${table.partitions}${query}`, wantsTraces);
       for (const copy of copies) {
         results.push(await read(pagesOf(copy)));
       }
@@ -108,31 +117,48 @@ export async function readCopies<T>(
   }
 }
 
+async function partsOf(pages: AsyncIterable<Response>) {
+  const parts = { lists: [] as Blob[], items: [] as Blob[], count: 0 };
+
+  for await (const page of pages) {
+    const lines = new Uint8Array(await page.arrayBuffer());
+
+    if (isTraceList(lines)) {
+      parts.lists.push(new Blob([lines.subarray(0, -1), '\t']));
+    } else {
+      parts.items.push(new Blob([lines]));
+      parts.count += linesIn(lines); // the server's count includes expired items
+    }
+  }
+  return parts;
+}
+
+function headOf(members: object, lists: Blob[]): Blob[] {
+  const text = JSON.stringify(members);
+
+  if (lists.length === 0) {
+    return [new Blob([text, '\n'])];
+  }
+  return [
+    new Blob([text.slice(0, -1), RECENT_BEGIN]),
+    ...lists.map((list, i) => new Blob([i === 0 ? '' : ',', list])),
+    new Blob([']}\n']),
+  ];
+}
+
 /* A restore checks the number of items and the checksum in the last line. */
 export async function backUp(table: Table): Promise<Blob> {
-  const line = (o: object) => new TextEncoder().encode(`${JSON.stringify(o)}\n`);
-  const head = line({ format: FORMAT, as_of: Date.now(), table });
-  let sums = { crc: 0, items: 0 };
-  const read = async (pages: AsyncIterable<Response>) => {
-    const parts: Blob[] = [];
+  const members = { format: FORMAT, as_of: Date.now(), table };
+  const partitions = await readCopies(table, '', partsOf, true);
+  const lists = partitions.flatMap((p) => p.lists);
+  const parts = [...headOf(members, lists), ...partitions.flatMap((p) => p.items)];
+  const items = partitions.reduce((sum, p) => sum + p.count, 0);
+  let crc = 0;
 
-    for await (const page of pages) {
-      const lines = new Uint8Array(await page.arrayBuffer());
+  for (const part of parts) {
+    crc = crc32c(new Uint8Array(await part.arrayBuffer()), crc);
+  }
+  const end = { end: true, items, crc32c: crc.toString(16).padStart(8, '0') };
 
-      parts.push(new Blob([lines]));
-      sums.crc = crc32c(lines, sums.crc);
-      sums.items += linesIn(lines); // the server's count includes expired items
-    }
-    return parts;
-  };
-  const partitions = await readCopies(table, '', read, () => {
-    sums = { crc: crc32c(head), items: 0 };
-  });
-  const crc = sums.crc.toString(16).padStart(8, '0');
-
-  return new Blob([
-    head,
-    ...partitions.flat(),
-    line({ end: true, items: sums.items, crc32c: crc }),
-  ]);
+  return new Blob([...parts, `${JSON.stringify(end)}\n`]);
 }

@@ -7,7 +7,7 @@ import { stopped } from '../lib/format.ts';
 import { parseExact } from '../lib/items/json.ts';
 import { joined } from '../lib/redis/frames.ts';
 import { encode } from '../lib/route.ts';
-import { crc32c, FORMAT } from './backup.ts';
+import { crc32c, FORMAT, RECENT_BEGIN } from './backup.ts';
 import { call, callJson, Problem } from './http.ts';
 import { itemBytes, itemName, itemPath, keyBytes } from './items.ts';
 import { callOnce, patiently, randomId, runBatch, throwIfFailed } from './patience.ts';
@@ -22,16 +22,28 @@ const LIBRARY = '%FFl'; // begins the key of a library of Redis functions
 const utf8 = new TextDecoder();
 const invalid = () => new Problem({ status: 400, code: 'invalid_backup' });
 
-/* Each with its line break, which only the last one may lack. */
+const [TAB, NEWLINE] = [0x09, 0x0a];
+
+/* Each with its line break, which only the last one may lack. The first line comes in its segments,
+ * which end with a tab. */
 async function* linesOf(file: Blob): AsyncGenerator<Uint8Array[]> {
   const begun: Uint8Array[] = [];
+  let isFirst = true;
+  const endOf = (piece: Uint8Array, at: number) => {
+    const end = isFirst
+      ? piece.subarray(at).findIndex((byte) => byte === TAB || byte === NEWLINE)
+      : piece.subarray(at).indexOf(NEWLINE);
+
+    isFirst &&= end < 0 || piece[at + end] === TAB;
+    return end < 0 ? 0 : at + end + 1;
+  };
 
   for (let offset = 0; offset < file.size; offset += BATCH_BYTES) {
     const piece = new Uint8Array(await file.slice(offset, offset + BATCH_BYTES).arrayBuffer());
     const lines: Uint8Array[] = [];
     let at = 0;
 
-    for (let end; (end = piece.indexOf(0x0a, at) + 1) > 0; at = end) {
+    for (let end; (end = endOf(piece, at)) > 0; at = end) {
       lines.push(
         at === 0 ? joined(...begun.splice(0), piece.subarray(0, end)) : piece.subarray(at, end),
       );
@@ -44,9 +56,15 @@ async function* linesOf(file: Blob): AsyncGenerator<Uint8Array[]> {
   yield [joined(...begun)].filter((line) => line.length > 0);
 }
 
+/* Of a line or a segment. That which only ends the first line counts as empty. */
 function objectOf<T>(line: Uint8Array): T {
+  const text = utf8.decode(line);
+
   try {
-    return { ...JSON.parse(utf8.decode(line)) } as T;
+    if (text.endsWith(RECENT_BEGIN)) {
+      return JSON.parse(`${text}]}`) as T;
+    }
+    return { ...JSON.parse(text === ']}\n' ? '{}' : text.replace(/^,/, '')) } as T;
   } catch {
     throw invalid();
   }
@@ -67,7 +85,8 @@ interface End {
 /* Checks the file. `content` lets the cluster say in advance whether there is room. */
 async function survey(file: Blob, told: (share: number) => void) {
   const content = { items: 0, bytes: 0, libraries: {} as Record<string, number> };
-  let [crc, count, read] = [0, 0, 0];
+  let [crc, count, segments, read] = [0, 0, 0, 0];
+  let isInHead = true;
   let head: Head | undefined;
   let end: End | undefined;
 
@@ -84,8 +103,10 @@ async function survey(file: Blob, told: (share: number) => void) {
         continue;
       }
       crc = crc32c(line, crc);
-      if (!head) {
-        head = o;
+      if (isInHead) {
+        head ??= o;
+        segments++;
+        isInHead = line.at(-1) === TAB;
         continue;
       }
       const name = itemName(o);
@@ -106,23 +127,25 @@ async function survey(file: Blob, told: (share: number) => void) {
   if (!head || end?.items !== count || parseInt(end.crc32c, 16) !== crc) {
     throw invalid();
   }
-  return { table: head.table, leader_epoch: head.leader_epoch, content, count };
+  return { table: head.table, leader_epoch: head.leader_epoch, content, count, segments };
 }
 
 interface Begun {
   id: number;
   state: string; // a repeated request finds the copy 'verified' or 'done'
   keep_as?: string; // the name for the table that is replaced
+  table: Table; // the copy
   memory_bytes: number;
   warnings?: string[];
 }
 
 /* What the cluster would do with a file. */
-export interface Plan extends Omit<Begun, 'id' | 'state'> {
+export interface Plan extends Omit<Begun, 'id' | 'state' | 'table'> {
   file: Blob;
   name: string;
   source: string; // with it, a repeated restore takes effect once
   count: number; // of the lines with items
+  segments: number; // of the first line
   request: { table: Table; existing: 'refuse' | 'replace' };
 }
 
@@ -135,7 +158,7 @@ export async function planRestore(
   table: string,
   told: (share: number) => void,
 ): Promise<Plan> {
-  const { count, ...saved } = await survey(file, told);
+  const { count, segments, ...saved } = await survey(file, told);
   const name = table || saved.table.name;
   const plan = async (existing: 'refuse' | 'replace'): Promise<Plan> => {
     const request = { ...saved, existing };
@@ -146,6 +169,7 @@ export async function planRestore(
       name,
       source: randomId(),
       count,
+      segments,
       request,
     };
   };
@@ -192,13 +216,53 @@ async function putLong({ name, request }: Plan, query: Record<string, string>, l
   }
 }
 
-async function fill(plan: Plan, id: number, told: (share: number) => void): Promise<void> {
-  const query = { restore: String(id), acks: 'all' };
-  const path = `/v1/tables/${plan.name}`;
+interface TraceList {
+  traces: string;
+  partition: number;
+  of: number;
+  until: number;
+}
+
+/* The partitions of the copy that can have items of the one that the list comes from. This is the
+ * rule of sdk/internal/encodings/trace_lists.c. */
+function reachOf({ partition, of }: TraceList, saved: Table, copy: Table): number[] {
+  const layout = (t: Table) => [t.hash?.algorithm, t.hash?.seed, t.roots ?? t.partitions].join();
+  const count = copy.partitions;
+  const all = Array.from({ length: count }, (_, i) => i);
+
+  if (layout(saved) !== layout(copy) || (of % count !== 0 && count % of !== 0)) {
+    return all;
+  }
+  return all.slice(Math.floor((partition * count) / of), Math.ceil(((partition + 1) * count) / of));
+}
+
+/* With them, the restored table does not apply the retry of a recent write again. */
+async function writeTraces(plan: Plan, { id, table }: Begun, list: TraceList): Promise<void> {
+  if (list.until <= Date.now() || list.traces === '') {
+    return;
+  }
+  for (const partition of reachOf(list, plan.request.table, table)) {
+    const path = `/v1/tables/${plan.name}/backup/traces?partition=${partition}&restore=${id}`;
+
+    await patiently(() => call('POST', path, { body: new Blob([list.traces]) }));
+  }
+}
+
+async function fill(plan: Plan, begun: Begun, told: (share: number) => void): Promise<void> {
+  const query = { restore: String(begun.id), acks: 'all' };
   let [at, heard] = [0, Date.now()];
+  const keepAlive = async () => {
+    if (Date.now() - heard > ALIVE_MS) {
+      heard = Date.now();
+      await patiently(() => call('GET', `/v1/tables/${plan.name}/restores/${begun.id}`));
+    }
+  };
 
   for await (const all of linesOf(plan.file)) {
-    const lines = all.filter((_, i) => at + i > 0 && at + i <= plan.count);
+    const lists = all.filter((_, i) => at + i > 0 && at + i < plan.segments - 1);
+    const lines = all.filter(
+      (_, i) => at + i >= plan.segments && at + i < plan.segments + plan.count,
+    );
     const short = lines.filter((line) => line.length <= BATCH_BYTES);
 
     while (short.length > 0) {
@@ -211,27 +275,29 @@ async function fill(plan: Plan, id: number, told: (share: number) => void): Prom
     for (const line of lines.filter(({ length }) => length > BATCH_BYTES)) {
       await putLong(plan, query, line);
     }
-    if (Date.now() - heard > ALIVE_MS) {
-      heard = Date.now();
-      await patiently(() => call('GET', `${path}/restores/${id}`));
+    for (const line of lists) {
+      await writeTraces(plan, begun, objectOf<TraceList>(line));
+      await keepAlive();
     }
+    await keepAlive();
     at += all.length;
-    told(at / (plan.count + 2));
+    told(at / (plan.segments + plan.count + 1));
   }
 }
 
 /* `told` may throw to give up. Nothing is restored then. */
 export async function restore(plan: Plan, told: (share: number) => void): Promise<void> {
-  const { id, state, keep_as } = await begin(plan.name, {
+  const begun = await begin(plan.name, {
     ...plan.request,
     source: plan.source,
     once: true,
   });
+  const { id, state, keep_as } = begun;
   const path = `/v1/tables/${plan.name}/restores/${id}`;
 
   try {
     if (state === 'filling') {
-      await fill(plan, id, told);
+      await fill(plan, begun, told);
       told(1);
     }
   } catch (e) {

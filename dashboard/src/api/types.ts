@@ -137,7 +137,8 @@ export interface Table {
   durability?: 'interval'; // absent: always
   split_above_bytes?: number;
   slots?: 'off' | 'warn' | 'on';
-  hash?: { seed: string };
+  hash?: { algorithm?: string; seed: string };
+  roots?: number; // the partitions that it had before any split
   serves?: { procedure: string; as: string }; // for Redis: the number of the database, or channels
   split?: Split;
   unclean_recovery: 'manual' | 'balanced' | 'proactive';

@@ -22,6 +22,7 @@ import {
   type Server,
 } from '../../src/api/plugins.ts';
 import { Poll, waitAfter } from '../../src/api/poll.ts';
+import { planRestore, restore } from '../../src/api/restore.ts';
 import { saveServer, savingText } from '../../src/api/snapshot.ts';
 import { figuresOf, loadAll } from '../../src/api/tables.ts';
 import type { PartitionStatus, Table } from '../../src/api/types.ts';
@@ -393,4 +394,46 @@ test('a backup counts the items it contains, not those that have expired since',
     'partition=0&cursor=b',
   ]);
   expect(JSON.parse((await file.text()).trim().split('\n').at(-1)!)).toMatchObject({ items: 3 });
+});
+
+test('a backup has the traces of recent writes, and a restore gives them to their partitions', async () => {
+  const page = (body: string, headers = {}) =>
+    answers.push(async () => new Response(body, { headers }));
+  const list = (until: number) =>
+    `${JSON.stringify({ traces: 'word ', partition: 1, of: 2, until })}\n`;
+  const table = { name: 'notes', partitions: 2, hash: { seed: '7' }, indexes: [] };
+
+  answer(200, {});
+  answer(200, {});
+  answer(201, { cursor: 'a' });
+  answer(201, { cursor: 'a', traced_cursor: 't' });
+  page('');
+  page(list(1), { 'KVS-Next': 'b' });
+  page(list(Date.now() + 60_000), { 'KVS-Next': 'c' });
+  page('{"key":"x","partition_key":"x","value":"1"}\n');
+  const file = await backUp(table as unknown as Table);
+  const lines = (await file.text()).trim().split('\n');
+
+  expect(asked[5]![0]).toContain('partition=1&cursor=t');
+  expect(JSON.parse(lines[0]!)).toMatchObject({ recent: [{ until: 1 }, { of: 2 }] });
+  expect(JSON.parse(lines.at(-1)!)).toMatchObject({ items: 1 });
+
+  for (const [copy, partitions] of [
+    [{ partitions: 4, roots: 2 }, [2, 3]],
+    [{ partitions: 3 }, [0, 1, 2]],
+    [{ hash: { seed: '8' } }, [0, 1]],
+  ] as const) {
+    asked.length = 0;
+    answer(200, {});
+    answer(201, { id: 5, state: 'filling', table: { ...table, ...copy } });
+    answer(200, [{ status: 201 }]);
+    partitions.forEach(() => answer(200, {}));
+    answer(200, {});
+    const ignore = () => {};
+
+    await restore(await planRestore(file, '', ignore), ignore);
+    expect(asked.slice(3, -1).map(([path]) => path.split('/backup/')[1])).toEqual(
+      partitions.map((partition) => `traces?partition=${partition}&restore=5`),
+    );
+  }
 });

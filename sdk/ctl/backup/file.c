@@ -159,6 +159,7 @@ int file_next(struct file *file, struct kvs_buf *to)
 static int read_pieces(struct file f, struct kvs_buf *b,
                        int (*take)(void *arg, struct kvs_slice lines), void *arg)
 {
+    const char line_end = f.is_segmented ? '\t' : '\n';
     int rc = 0;
 
     while (rc == 0 && f.begin < f.end) {
@@ -166,7 +167,7 @@ static int read_pieces(struct file f, struct kvs_buf *b,
         const char *eol;
 
         rc = file_next(&f, b);
-        eol = rc != 0 || b->len == had ? NULL : memrchr(b->ptr + had, '\n', b->len - had);
+        eol = rc != 0 || b->len == had ? NULL : memrchr(b->ptr + had, line_end, b->len - had);
         if (eol != NULL) {
             size_t whole = (size_t)(eol - b->ptr) + 1;
 

@@ -134,6 +134,16 @@ static json_t *checksum_of(json_t *manifest)
     return sum;
 }
 
+void manifest_add_traces(json_t *table, const struct sum *traces, uint64_t until_ms)
+{
+    if (traces->bytes > 0) {
+        (void)json_object_set_new(table, "traces",
+                                  json_pack("{s:I, s:o, s:I}", "bytes", (json_int_t)traces->bytes,
+                                            "crc32c", hex(traces->crc32c, 8), "until",
+                                            (json_int_t)until_ms));
+    }
+}
+
 json_t *manifest_table(const json_t *definition, const struct sum *sum, const json_t *partitions)
 {
     return json_pack("{s:s, s:I, s:I, s:o, s:o, s:O, s:O}", "name", s_of(definition, "name"),
@@ -150,12 +160,7 @@ static json_t *make(struct ctl *ctl, const char *id, const struct pull *pull)
         const struct pull_table *t = &pull->tables[i];
         json_t *entry = manifest_table(t->definition, &t->sum, t->partitions);
 
-        if (t->traces.bytes > 0) {
-            (void)json_object_set_new(
-                entry, "traces",
-                json_pack("{s:I, s:o, s:I}", "bytes", (json_int_t)t->traces.bytes, "crc32c",
-                          hex(t->traces.crc32c, 8), "until", (json_int_t)t->traces_until_ms));
-        }
+        manifest_add_traces(entry, &t->traces, t->traces_until_ms);
         (void)json_array_append_new(list, entry);
     }
     o = json_pack("{s:s, s:s, s:I, s:I, s:o}", "format", MANIFEST_FORMAT, "cluster",

@@ -3,6 +3,7 @@
  * Reads the backup of a table that the API returns as a single file:
  *
  *   {"format":"kvs-table-1","as_of":..,"leader_epoch":..,"table":{..}}
+ *                                                      with lists of traces; see trace_lists.h
  *   items, one per line
  *   {"end":true,"items":3,"crc32c":"0b9ac1f2"}         checksum of all bytes before this line */
 #include <errno.h>
@@ -11,16 +12,33 @@
 #include "backup/backup.h"
 #include "kvs/batch.h"
 
-#define FORMAT "kvs-table-1"
-
 static const char END[] = "{\"end\":";
 
 struct single {
     json_t *head, *end;
-    struct sum sum; /* of the items */
-    uint64_t begin; /* of the items in the file */
+    struct sum sum;    /* of the items */
+    uint64_t begin;    /* of the items in the file */
+    struct sum traces; /* of the segments with lists */
+    uint64_t traces_begin, traces_until_ms;
     uint32_t crc32c;
 };
+
+static void traces_note(struct single *s, struct kvs_slice line)
+{
+    struct kvs_slice rest;
+
+    s->traces_begin = head_segment_len(line);
+    if (s->traces_begin == 0 || line.len - s->traces_begin <= strlen(RECENT_END)) {
+        return;
+    }
+    rest = kvs_slice(line.ptr + s->traces_begin, line.len - s->traces_begin - strlen(RECENT_END));
+    s->traces = (struct sum){.bytes = rest.len, .crc32c = kvs_crc32c(0, rest.ptr, rest.len)};
+    while (rest.len > 0) {
+        uint64_t until_ms = trace_list_until(kvs_list_next(&rest, '\t'));
+
+        s->traces_until_ms = until_ms > s->traces_until_ms ? until_ms : s->traces_until_ms;
+    }
+}
 
 static int take_line(struct single *s, struct kvs_slice line)
 {
@@ -28,9 +46,10 @@ static int take_line(struct single *s, struct kvs_slice line)
         return EILSEQ;
     }
     if (s->head == NULL) {
-        s->head = json_loadb(line.ptr, line.len, 0, NULL);
+        s->head = head_parse(line);
         s->begin = line.len;
-        if (strcmp(s_of(s->head, "format"), FORMAT) != 0) {
+        traces_note(s, line);
+        if (strcmp(s_of(s->head, "format"), TABLE_FORMAT) != 0) {
             return ENOMSG;
         }
     } else if (line.len >= sizeof END && memcmp(line.ptr, END, sizeof END - 1) == 0) {
@@ -61,7 +80,8 @@ static enum outcome check(struct ctl *ctl, const char *path, const struct single
 {
     if (rc == ENOMSG || (rc == 0 && s->head == NULL)) {
         return fail(ctl, REFUSED,
-                    "%s is not a backup in the format " FORMAT ". Name the folder of a backup, or "
+                    "%s is not a backup in the format " TABLE_FORMAT
+                    ". Name the folder of a backup, or "
                     "read an export with `kvsctl import`",
                     path);
     }
@@ -78,7 +98,8 @@ static enum outcome check(struct ctl *ctl, const char *path, const struct single
     return DONE;
 }
 
-const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_file)
+const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_file,
+                          struct file *ret_traces)
 {
     struct file file = file_whole(path);
     struct single s = {0};
@@ -88,14 +109,20 @@ const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_fi
     if (check(ctl, path, &s, rc) == DONE) {
         json_t *partitions =
             json_pack("[{s:I}]", "leader_epoch", (json_int_t)u_of(s.head, "leader_epoch"));
+        json_t *table = manifest_table(json_object_get(s.head, "table"), &s.sum, partitions);
 
+        manifest_add_traces(table, &s.traces, s.traces_until_ms);
         tables = json_array();
         (void)json_array_append_new(ctl->documents, tables);
-        (void)json_array_append_new(
-            tables, manifest_table(json_object_get(s.head, "table"), &s.sum, partitions));
+        (void)json_array_append_new(tables, table);
         json_decref(partitions);
         *ret_file =
             (struct file){.path = path, .fd = -1, .begin = s.begin, .end = s.begin + s.sum.bytes};
+        *ret_traces = (struct file){.path = path,
+                                    .fd = -1,
+                                    .begin = s.traces_begin,
+                                    .end = s.traces_begin + s.traces.bytes,
+                                    .is_segmented = 1};
     }
     json_decref(s.head);
     json_decref(s.end);

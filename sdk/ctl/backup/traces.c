@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * B9: writes the traces of a backup to the copy that a restore fills; see backup.h. A trace does
- * not say which items its request had. So it goes to each partition that can have items of the one
- * that it comes from, and to all if the copy hashes its keys in another way. */
+ * B9: writes the traces of a backup to the copy that a restore fills; see backup.h. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -15,26 +13,13 @@
 struct sending {
     struct ctl *ctl;
     const char *table;
-    uint64_t restore, count; /* count: of the partitions of the copy */
-    int has_same_roots;
-    struct kvs_buf *bodies; /* [count + 1]; the last one is for all partitions */
+    uint64_t restore, count;    /* count: of the partitions of the copy */
+    const json_t *saved, *copy; /* the definitions */
+    struct kvs_buf *bodies;     /* [count + 1]; the last one is for all partitions */
     size_t held_bytes;
+    char line_end;
     enum outcome how;
 };
-
-uint64_t traces_until(struct kvs_slice list)
-{
-    size_t at = list.len;
-    uint64_t ms = 0;
-
-    while (at > 0 && list.ptr[at - 1] != ':') {
-        at--;
-    }
-    for (; at < list.len && list.ptr[at] >= '0' && list.ptr[at] <= '9'; at++) {
-        ms = ms * 10 + (uint64_t)(list.ptr[at] - '0');
-    }
-    return ms;
-}
 
 static enum outcome body_send(const struct sending *s, uint64_t partition, struct kvs_slice body)
 {
@@ -109,18 +94,16 @@ static void body_add(struct sending *s, uint64_t which, struct kvs_slice words)
     }
 }
 
-/* S7: splits divide each root evenly, so equal parts of the partitions have the same keys. */
 static void list_add(struct sending *s, const json_t *list)
 {
     struct kvs_slice words = kvs_slice_str(s_of(list, "traces"));
-    uint64_t from = u_of(list, "partition"), of = u_of(list, "of");
+    struct trace_reach reach = trace_list_reach(list, s->saved, s->copy);
 
-    if (!s->has_same_roots || from >= of || of > KVS_PARTITION_COUNT_MAX ||
-        (of % s->count != 0 && s->count % of != 0)) {
+    if (reach.end - reach.first == s->count) {
         body_add(s, s->count, words);
         return;
     }
-    for (uint64_t i = from * s->count / of; i * of < (from + 1) * s->count; i++) {
+    for (uint64_t i = reach.first; i < reach.end; i++) {
         body_add(s, i, words);
     }
 }
@@ -130,7 +113,7 @@ static int lines_add(void *arg, struct kvs_slice lines)
     struct sending *s = arg;
 
     while (lines.len > 0 && s->how == DONE) {
-        struct kvs_slice line = kvs_list_next(&lines, '\n');
+        struct kvs_slice line = segment_list(kvs_list_next(&lines, s->line_end));
         json_t *list = json_loadb(line.ptr, line.len, 0, NULL);
 
         if (list == NULL) {
@@ -142,20 +125,6 @@ static int lines_add(void *arg, struct kvs_slice lines)
     return s->how == DONE ? 0 : ECANCELED;
 }
 
-static uint64_t roots_of(const json_t *table)
-{
-    return u_of(table, has(table, "roots") ? "roots" : "partitions");
-}
-
-static int has_same_roots(const json_t *a, const json_t *b)
-{
-    const json_t *hash = json_object_get(a, "hash"), *other = json_object_get(b, "hash");
-
-    return has(hash, "seed") && strcmp(s_of(hash, "seed"), s_of(other, "seed")) == 0 &&
-           strcmp(s_of(hash, "algorithm"), s_of(other, "algorithm")) == 0 &&
-           roots_of(a) == roots_of(b);
-}
-
 enum outcome traces_write(struct ctl *ctl, const char *table, uint64_t restore, const json_t *saved,
                           const json_t *copy, const struct file *file)
 {
@@ -163,12 +132,12 @@ enum outcome traces_write(struct ctl *ctl, const char *table, uint64_t restore, 
                         .table = table,
                         .restore = restore,
                         .count = u_of(copy, "partitions"),
-                        .has_same_roots =
-                            has_same_roots(json_object_get(saved, "definition"), copy),
+                        .saved = json_object_get(saved, "definition"),
+                        .copy = copy,
+                        .line_end = file->is_segmented ? '\t' : '\n',
                         .how = DONE};
     int e;
 
-    s.has_same_roots &= s.count > 0;
     s.bodies = kvs_arena_alloc(&ctl->arena, (s.count + 1) * sizeof *s.bodies);
     for (uint64_t i = 0; i <= s.count; i++) {
         kvs_buf_init(&s.bodies[i], &ctl_heap, &ctl_memory);

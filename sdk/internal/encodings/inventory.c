@@ -8,6 +8,7 @@
 #include "kvs/hashing.h"
 #include "kvs/support.h"
 #include "redis_items.h"
+#include "trace_lists.h"
 
 /* How LIBRARY_PREFIX, MARKER_PREFIX and NOTIFY_KEY begin in a line. */
 #define SPECIAL_START "{\"key_base64\":\"/2"
@@ -137,6 +138,9 @@ static void line_add(struct inventory *v, const char *at, const char *end, uint6
     uint64_t sizes[MEMBERS];
     const char *ends[MEMBERS];
 
+    if (is_trace_list(kvs_slice(at, (size_t)(end - at)))) {
+        return;
+    }
     if (begins(at, end, SPECIAL_START) && at + strlen(SPECIAL_START) < end &&
         strchr(SPECIAL_NEXT, at[strlen(SPECIAL_START)]) != NULL) {
         json_t *item = json_loadb(at, (size_t)(end - at), JSON_ALLOW_NUL, NULL);

@@ -18,7 +18,8 @@
  * YIELD_MS.
  *
  * B9: if the first page is requested with the `traced_cursor`, pages with traces come before those
- * with items. Each is a single line; see restore/traces.h.
+ * with items. Each is a single line; see restore/traces.h. A partition without traces offers no
+ * such cursor.
  *
  * With `digest`, any replica returns one line that summarizes its contents at a given offset.
  * `kvsctl check` compares these lines. The leader writes empty records until the log has reached
@@ -46,7 +47,6 @@
 #define AHEAD_MAX   65536u  /* how far `at` may be beyond the current offset */
 #define KIND_DATA   'b'     /* first character of a cursor */
 #define KIND_DIGEST 'd'
-#define KIND_TRACED 't'
 
 static const struct kvs_mem_tag backup_memory = {"storage.backups"};
 
@@ -218,8 +218,13 @@ int backup_work(struct part *part, uint64_t now_ms)
  * Followers only accept cursors of a digest. */
 static const char *cursor_text(const struct route *r, const struct backup *b)
 {
-    return kvs_arena_xprintf(&r->req->arena, "%c%016" PRIx64 ".%" PRIu64,
-                             b->digest ? KIND_DIGEST : KIND_DATA, b->id, b->number + 1);
+    char kind = b->digest ? KIND_DIGEST : KIND_DATA;
+
+    if (b->is_traced && b->traces.stage != WALK_DONE) {
+        kind = KIND_TRACED;
+    }
+    return kvs_arena_xprintf(&r->req->arena, "%c%016" PRIx64 ".%" PRIu64, kind, b->id,
+                             b->number + 1);
 }
 
 /* Whether the cursor names the current page of this backup or the next one. */
@@ -234,6 +239,23 @@ static int cursor_read_here(const struct backup *b, struct kvs_slice text, uint6
     return text.len > ID_LEN && memcmp(text.ptr, id, ID_LEN) == 0 &&
            kvs_u64_parse(kvs_slice(text.ptr + ID_LEN, text.len - ID_LEN), ret_number) == 0 &&
            *ret_number > 0 && *ret_number - b->number <= 1;
+}
+
+/* Whether a retry may come for one of the writes so far. */
+static int may_have_traces(const struct part *part)
+{
+    struct trace_walk walk = {0};
+    struct kvs_buf words;
+    int has_some;
+
+    if (part->backup->digest || part_table(part)->limits.feature_level < KVS_LEVEL_SAVED_TRACES) {
+        return 0;
+    }
+    kvs_buf_init(&words, part->svc->host, &backup_memory);
+    partition_walk_traces(part->partition, &walk, &words);
+    has_some = words.len > 0 || words.failed || walk.stage != WALK_DONE;
+    kvs_buf_fini(&words);
+    return has_some;
 }
 
 /* Responds with the cursor of the first page. If there is no memory for the response, ends the
@@ -257,7 +279,7 @@ static void answer_begun(const struct route *r, struct part *part, uint64_t offs
     if (transaction_ms != 0) { /* T14 */
         kvs_buf_printf(&b, ",\"transaction_at\":%" PRIu64, transaction_ms);
     }
-    if (!part->backup->digest && part_table(part)->limits.feature_level >= KVS_LEVEL_SAVED_TRACES) {
+    if (may_have_traces(part)) {
         kvs_buf_printf(&b, ",\"traced_cursor\":\"%c%s\"", KIND_TRACED, cursor + 1);
     }
     kvs_buf_append_str(&b, "}");
@@ -506,7 +528,7 @@ static void collect_lines(struct backup *b, const struct part *part)
     bytes_post(part);
 }
 
-/* Makes the next traces b->lines. Returns 0 if there are no more. */
+/* Makes the next list of traces b->lines; it may be empty. Returns 0 if there are no more. */
 static int collect_traces(struct backup *b, const struct part *part)
 {
     if (!b->is_traced || b->traces.stage == WALK_DONE) {
@@ -514,11 +536,8 @@ static int collect_traces(struct backup *b, const struct part *part)
     }
     kvs_buf_fini(&b->lines);
     kvs_buf_init(&b->lines, part->svc->host, &backup_memory);
-    kvs_buf_append_str(&b->lines, TRACES_BEGIN);
+    kvs_buf_append_str(&b->lines, TRACE_LIST_BEGIN);
     partition_walk_traces(part->partition, &b->traces, &b->lines);
-    if (b->lines.len == strlen(TRACES_BEGIN) && !b->lines.failed && b->traces.stage == WALK_DONE) {
-        return 0;
-    }
     traces_render_end(&b->lines, part->svc, (uint32_t)part->stream,
                       part_table(part)->partition_count);
     kvs_buf_append_str(&b->lines, "\n");

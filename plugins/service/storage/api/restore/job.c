@@ -46,6 +46,7 @@ static void on_begun(struct retried_call *e)
     l->told = json_pack("{s:O*, s:O*, s:O*}", "keep_as", json_object_get(o, "keep_as"),
                         "memory_bytes", l->is_dry ? json_object_get(o, "memory_bytes") : NULL,
                         "warnings", json_array_size(warnings) > 0 ? warnings : NULL);
+    l->copy = json_incref(json_object_get(o, "table"));
     load_made(l, o);
     json_decref(o);
     l->only_checks = e->call.status == 200; /* B6 */

@@ -1,18 +1,15 @@
 /* SPDX-License-Identifier: MIT
  *
- * B9: the traces of recent writes on their way through a backup. A list of them has this form, with
- * the words of answers/saved.h:
- *
- *   {"traces":"WORD WORD ","partition":3,"of":16,"until":1767225600000}
- *
- * They come from this partition among so many, and all have expired at `until`. */
+ * B9: the traces of recent writes on their way through a backup. They travel in the lists of
+ * trace_lists.h, with the words of answers/saved.h. */
 #ifndef STORAGE_API_TRACES_H
 #define STORAGE_API_TRACES_H
 
 #include "answers/saved.h"
 #include "api/api.h"
+#include "trace_lists.h"
 
-#define TRACES_BEGIN         "{\"traces\":\""
+#define KIND_TRACED          't' /* begins the cursor of a page with traces */
 #define TRACES_BODY_SIZE_MAX (1u << 20)
 
 enum { TRACES_TABLE, TRACES_PARTITION, TRACES_MAP_VERSION };
