@@ -6,8 +6,6 @@
 #include "kvs/hashing.h"
 #include "table_sets.h"
 
-#define RAGGED_MS 60000u /* so far apart may the ends of healthy archives be */
-
 #define NEVER    UINT64_MAX
 #define KEY_SIZE 17u
 
@@ -415,31 +413,24 @@ enum outcome limits_settle(struct limits *ls, int *ret_is_final)
     return how;
 }
 
-/* The archives of all tables end at slightly different times, so a short loss is a part of choosing
- * the latest restore point. */
+/* The archive offers a table up to `until_ms`. Its last file may have later changes, which are not
+ * a part of any restore point yet. */
 static enum outcome cut_report(const struct limit *l)
 {
     struct ctl *ctl = l->all->a->ctl;
-    const char *text =
-        textf(ctl,
-              "%s is restored without its last %s: after %s, the archive may have only parts of "
-              "the transactions that it shares with these tables",
-              l->range->series.table, plural(ctl, l->left_count, "change", "changes"),
-              moment_text(ctl, l->ms));
+    const char *changes = plural(ctl, l->left_count, "change", "changes");
 
-    if (l->ms + RAGGED_MS >= l->range->until_ms) {
-        ctl_warn(ctl, textf(ctl, "%s%s", text,
-                            l->ms < l->range->until_ms
-                                ? ". To get those changes anyway, restore it by itself"
-                                : ""));
+    if (l->ms >= l->range->until_ms) {
+        ctl_warn(ctl,
+                 textf(ctl, "%s is restored without its last %s: its latest restore point is %s",
+                       l->range->series.table, changes, moment_text(ctl, l->ms)));
         return DONE;
     }
     return ctl_lose(ctl, "--lose changes",
                     "%s would lack its last %s: after %s, the archive may have only parts of the "
                     "transactions that it shares with these tables. Restored by itself, it gets "
                     "those changes",
-                    l->range->series.table, plural(ctl, l->left_count, "change", "changes"),
-                    moment_text(ctl, l->ms));
+                    l->range->series.table, changes, moment_text(ctl, l->ms));
 }
 
 enum outcome limits_conclude(const struct limits *ls)

@@ -24,8 +24,9 @@ struct limit {
     const struct range *range;
     uint64_t set; /* see table_sets.h; 0 if unknown: any transaction may have changed the table */
     uint64_t ms;
-    int is_done;  /* an earlier attempt has restored the table, so its limit is fixed */
-    int is_stale; /* the table has to be read again */
+    int is_done;     /* an earlier attempt has restored the table, so its limit is fixed */
+    int is_stale;    /* the table has to be read again */
+    int is_reported; /* it has been read, so the user knows what the moment lacks */
     /* What the last reading has found. */
     json_t *saved;       /* its entry for a manifest; NULL after a scan */
     uint64_t read_ms;    /* it has seen all transactions up to this time */

@@ -638,15 +638,16 @@ static enum outcome follow_back(struct archive *a, const char *table, uint64_t a
     return DONE;
 }
 
-static void warn_of_name(struct archive *a, const struct range *r, const char *table,
-                         uint64_t at_ms)
+static enum outcome check_name(struct archive *a, const struct range *r, const char *table,
+                               uint64_t at_ms)
 {
-    if (!archive_knows_name(r->chain.definition, at_ms) && strcmp(table, r->series.table) != 0) {
-        ctl_warn(a->ctl, textf(a->ctl,
-                               "%s may have had another name at that time: the archive "
-                               "has missed too many renamings. Later it was named %s",
-                               table, r->series.table));
+    if (archive_knows_name(r->chain.definition, at_ms) || strcmp(table, r->series.table) == 0) {
+        return DONE;
     }
+    return ctl_lose(a->ctl, "--lose names",
+                    "%s may have had another name at that time: the archive has missed too many "
+                    "renamings. Later it was named %s",
+                    table, r->series.table);
 }
 
 const struct range *range_choose(struct archive *a, const char *table, uint64_t at_ms)
@@ -659,8 +660,8 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
                    at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(a->ctl, at_ms),
                    ranges_text(a, table));
     }
-    if (r != NULL) {
-        warn_of_name(a, r, table, at_ms);
+    if (r != NULL && check_name(a, r, table, at_ms) != DONE) {
+        return NULL;
     }
     if (r == NULL || range_is_wanted(a, r)) {
         return r;

@@ -59,7 +59,9 @@ def definitions():
     alter(server, model, max_items=7000)
     restart(server, sets)
     server.archived("orders")
-    server.ctl("restore", archive.where, "orders=copy", "--at", between, "--dry-run", says="was changed several times")
+    dry_run = "restore", archive.where, "orders=copy", "--at", between, "--dry-run"
+    server.ctl(*dry_run, status=1, says="add --lose settings")
+    server.ctl(*dry_run, "--lose", "settings", says="was changed several times")
     server.stop()
 
 
@@ -117,7 +119,7 @@ def lost_files():
 
 
 def clock_set_back():
-    """The clock is an hour ahead for a while. Whether or not the archiver saw that, a restore of a later moment warns."""
+    """The clock is an hour ahead for a while. Whether or not the archiver saw that, a restore of a later moment needs consent."""
     for is_seen in (True, False):
         archive = Folder(f"clock-{is_seen}")
         server, model = with_orders(archive)
@@ -134,7 +136,9 @@ def clock_set_back():
         shortly("the archive has the right time", lambda: 0 < server.range_of("orders").get("until", 0) < before + 3600000)
         after = model.change()
         server.archived("orders")
-        server.ctl("restore", archive.where, "orders=copy", "--at", after, "--dry-run", says="occurred twice")
+        dry_run = "restore", archive.where, "orders=copy", "--at", after, "--dry-run"
+        server.ctl(*dry_run, status=1, says="add --lose moment")
+        server.ctl(*dry_run, "--lose", "moment", says="occurred twice")
         for moment, items in ((before, model.moments[before]), (None, model.items)):
             server.ctl("restore", archive.where, "orders=copy", "--dry-run", *(["--at", moment] if moment else []))
             check(not server.complaint, server.complaint)

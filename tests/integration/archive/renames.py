@@ -177,9 +177,10 @@ def no_table_is_left_out_in_silence():
     server.archived("n9")
     server.archived("grown")
     server.stop()
-    got = restore_all(archive, "--at", first, says="may have had another name")
+    check(not restore_all(archive, "--at", first, status=1, says="add --lose names"), "a table has got a doubtful name")
+    got = restore_all(archive, "--at", first, "--lose", "names", says="may have had another name")
     check(list(got.values()) == [model.moments[first]], f"it restores {list(got)}")
-    got = restore_all(archive, "--at", second, status=1, says="young is left out: it was renamed to grown")
+    got = restore_all(archive, "--at", second, "--lose", "names", status=1, says="young is left out: it was renamed to grown")
     check(list(got.values()) == [model.moments[second]], f"it restores {list(got)}")
 
 

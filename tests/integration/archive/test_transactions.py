@@ -153,8 +153,11 @@ def test_a_table_whose_archive_ends_early_limits_only_those_that_it_is_linked_wi
     shutil.copytree(archive, cut, ignore=others, dirs_exist_ok=True)
     server.start()
     server.cluster.wait_level()
+    status, said = server.ctl("restore", str(cut), "--dry-run")
+    assert (status, "add --lose changes" in said) == (is_linked, is_linked), said
+    consent = ["--lose", "changes"] if is_linked else []
     a_and_b = [0, 0] if is_linked else [-10, 10]
-    assert restored(server, cut, "abcde") == [*a_and_b, -2, 1, 0]
+    assert restored(server, cut, "abcde", *consent) == [*a_and_b, -2, 1, 0]
     assert keys_in(server, "rc") == ["j", "k", "plain"]
 
 
