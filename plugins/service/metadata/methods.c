@@ -94,6 +94,12 @@ static const struct kvs_param NODE_PARAM[] = {
     MAP_VERSION,
 };
 
+/* A shorter prefix would let a caller find a hash digit by digit. */
+static const struct kvs_param TOKENS_PARAMS[] = {
+    KVS_QUERY("sha256_prefix", STR, .min = 16, .max = 16,
+              .help = "only the tokens whose `sha256` begins with these 16 digits, to find out "
+                      "whether the cluster has a token from an archive"),
+};
 static const struct kvs_param TOKEN_PARAM[] = {
     IN_PATH("name", "name of the token"),
     MAP_VERSION,
@@ -500,7 +506,7 @@ const struct kvs_method METADATA_METHODS[] = {
                KVS_ANSWERS(QUORUM_ANSWER),
                .summary = "Make the metadata server that you call write its metadata to a file, "
                           "and shorten its log"),
-    KVS_METHOD("tokens.list", GET, "/v1/tokens", ADMIN, tokens_list, KVS_PARAMS(NO_PARAMS),
+    KVS_METHOD("tokens.list", GET, "/v1/tokens", ADMIN, tokens_list, KVS_PARAMS(TOKENS_PARAMS),
                KVS_ANSWERS(TOKENS_ANSWER), .summary = "List the API tokens of the cluster"),
     KVS_METHOD("tokens.create", POST, "/v1/tokens", ADMIN, tokens_create,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_MAKES_CREDENTIALS,

@@ -68,6 +68,17 @@ new.restore(archive.where, "--tokens", "--no-tables", status=2, says=f"--cluster
 new.restore(archive.where, "--tokens", "--no-tables", "--cluster", old_id, status=1, says="add --lose tokens")
 check(new.tokens()["shop"] == tokens["shop"] and new.settings()["default_partitions"][0] == 5, "--tokens alone")
 
+# A token that looks like the saved one is not the same. Only the saved one counts as restored.
+old_tokens = ("--tokens", "--no-tables", "--cluster", old_id)
+new.send("DELETE", "/v1/tokens/twin", status=204)
+new.restore(archive.where, *old_tokens, says="token shop is already there")
+new.send("DELETE", "/v1/tokens/twin", status=204)
+looks = {member: value for member, value in tokens["twin"].items() if value}
+new.send("POST", "/v1/tokens", {**looks, "sha256": "5a" * 32}, 201)
+check(new.tokens()["twin"] == tokens["twin"], "the two tokens do not look alike")
+for more in (), ("--dry-run",):
+    new.restore(archive.where, *old_tokens, *more, status=1, says="token twin is left out: this cluster has another one")
+
 # A rebuild loses the tokens, but not those in the archive. One that is then restored and deleted stays deleted.
 own = ("--tokens", "--no-tables", "--cluster", new.send("GET", "/v1/cluster")["cluster_id"])
 
