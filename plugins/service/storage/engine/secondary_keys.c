@@ -346,6 +346,19 @@ int secondary_keys_of(struct kvs_slice key, struct kvs_slice given, struct kvs_s
     return rc != 0 ? rc : found_visit(document_of(key, value), v);
 }
 
+/* The entries of a version must follow from that version alone, and the pieces of a string are
+ * items of their own. So every index with a path leaves such a string out. */
+static void pieces_leave_out(struct key_visit *v)
+{
+    for (uint32_t i = 0; i < v->p->secondary_count; i++) {
+        const struct secondary *s = v->p->secondaries[i];
+
+        if (is_searched(v, &s->def) && (v->only == NULL || v->only == s)) {
+            v->left_out |= 1u << i;
+        }
+    }
+}
+
 int secondary_keys_visit(const struct item *it, struct key_visit *v)
 {
     char room[KVS_KEY_SIZE_MAX];
@@ -354,7 +367,10 @@ int secondary_keys_visit(const struct item *it, struct key_visit *v)
     if (v->p->secondary_count == 0 || (it->flags & ITEM_TOMBSTONE) != 0 || it->type == TYPE_NOTE) {
         return 0;
     }
-    item_parts(it, &parts, room);
+    version_parts(v->p, it, &parts, room);
+    if (item_is_in_pieces(&(struct item_view){.content_type = parts.content_type})) {
+        pieces_leave_out(v);
+    }
     return secondary_keys_of(parts.key, parts.indexes, parts.value, v);
 }
 
