@@ -171,7 +171,13 @@ const char *left_out_reason(const json_t *index, const struct kvs_item *item)
     struct pointer_document d;
     struct index_paths paths;
 
-    if (*path == '\0' || !pointer_open(document_of(item->key, item->value), &d)) {
+    if (*path == '\0') {
+        return NULL;
+    }
+    if (is_in_pieces(item)) {
+        return "a Redis string in pieces, which no index reads";
+    }
+    if (!pointer_open(document_of(item->key, item->value), &d)) {
         return NULL;
     }
     if (!index_path_has_members(path)) {

@@ -30,6 +30,11 @@ const struct kvs_layout REDIS_LAYOUT = {.size = sizeof REDIS_LAYOUT,
                                         .alias_prefix = ESCAPED_PREFIX,
                                         .describe = describe};
 
+int is_in_pieces(const struct kvs_item *item)
+{
+    return kvs_slice_eq_str(kvs_slice_str(item->content_type), HEAD_PREFIX "pieces");
+}
+
 struct kvs_slice document_of(struct kvs_slice key, struct kvs_slice value)
 {
     return redis_value_of(key, value);

@@ -38,6 +38,8 @@ struct layouts {
 extern const struct kvs_layout REDIS_LAYOUT;
 /* The part of a value that indexes read. A long key of Redis precedes it. */
 struct kvs_slice document_of(struct kvs_slice key, struct kvs_slice value);
+/* Whether the item is the head of a Redis string that is stored in pieces. */
+int is_in_pieces(const struct kvs_item *item);
 
 static inline int layout_is_stand_in(const struct kvs_layout *l)
 {

@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: MIT
-"""Filters see the Redis strings that are stored in pieces, or under long keys."""
+"""Filters and indexes with the Redis strings that are stored in pieces, or under long keys."""
 import json
+from collections.abc import Callable
 from urllib.parse import quote
 
 import pytest
-from harness import SmallCluster, until
+from harness import Server, SmallCluster, until
 
 TABLE = "/v1/tables/redis-0"
 SPLIT = "plugins.transport.resp.tables.split_above_bytes=2KiB"
@@ -84,3 +85,28 @@ def test_string_above_the_limit_fails_a_filter_unless_it_is_no_json(s, redis):
     assert ask_list(s)[0] == 200
     redis("SETRANGE", "huge", 0, "{")
     assert ask_list(s)[0] == 413
+
+
+def test_an_index_counts_and_lists_the_strings_in_pieces(
+    s: Server, redis: Callable[..., object]
+) -> None:
+    def left_out() -> tuple[int, list[str]]:
+        partitions = s.must("GET", TABLE + "/partitions")["partitions"]
+        replicas = [r for p in partitions for r in p["replica_status"]]
+        count = sum(x["items"] for r in replicas for x in r.get("left_out", []))
+        status, text = s.ctl("items", "query", "redis-0", "state", "--left-out")
+        assert status == 0, text
+        return count, [line for line in text.splitlines() if "in pieces" in line]
+
+    set_in_pieces(redis, "before", TEXT)
+    index = "--add-index", "state:string:/state"
+    assert s.ctl("tables", "change", "redis-0", *index)[0] == 0
+    set_in_pieces(redis, "p" * 2000, TEXT)
+    redis("SET", "large", json.dumps(["x" * (17 << 20)]))
+    redis("APPEND", "before", " ")
+    count, lines = left_out()
+    assert count == len(lines) == 3
+    redis("SET", "before", TEXT)
+    redis("DEL", "p" * 2000, "large")
+    assert left_out() == (0, [])
+    assert len(s.must("GET", TABLE + "/indexes/state/items?eq=open")["items"]) == 1
