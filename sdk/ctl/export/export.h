@@ -44,7 +44,8 @@ struct exporter {
     off_t kept_bytes;       /* of that file, until the rest is cut off; otherwise -1 */
     uint64_t before, count; /* before: lines in the existing file; count: lines written */
     struct kvs_buf key, partition_key; /* of the last line that does not come from the copy */
-    struct kvs_buf tagged;             /* room for a line */
+    struct kvs_buf tagged, extended;   /* room for a line */
+    const char *derived;               /* ends the lines that have index entries; or NULL */
     struct layouts layouts;
     struct held held, heads;  /* those of the list, and those of export_copy.c */
     const json_t *definition; /* at the start; NULL: the metadata has not responded */

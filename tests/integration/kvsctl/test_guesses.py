@@ -100,22 +100,41 @@ def test_a_short_row_needs_consent(bring):
 
 
 @pytest.mark.parametrize(
-    "value, entries, status",
+    "value, entries, derived, status",
     [
-        ("bytes", ["woods"], 1),
-        ({"a": "x"}, ["x", "woods"], 1),
-        ({"a": 1}, ["1"], 1),
-        ({"a": [{"b": "x"}, [], 1.0]}, ["x", 1], 0),
-        ({"a": "x", "b": 2}, [["x", 2]], 0),
+        ("bytes", ["woods"], None, 1),
+        ({"a": "x"}, ["x"], None, 1),
+        ({"album": 2**53}, [2**53 + 1], None, 1),
+        ({"a": "x"}, ["x"], ["other"], 1),
+        ({"a": True}, ["true"], ["other", "album"], 0),
+        ({"a": "x", "b": 2}, [["x", 2]], ["album"], 0),
     ],
 )
-def test_entries_need_their_index_unless_the_value_has_them(
-    bring, value, entries, status
+def test_entries_need_their_index_unless_they_were_derived(
+    bring, value, entries, derived, status
 ):
-    records = [{"key": "a", "value": value, "indexes": {"album": entries}}]
+    item = {"key": "a", "value": value, "derived": derived}
+    records = [item | {"indexes": {"album": entries}}]
     said, items = bring(records, "", status)
     assert (len(items), "--add-index album" in said) == (1 - status, status == 1)
     assert len(bring(records, "--ignore indexes")[1]) == 1
+
+
+def test_a_member_derived_without_entries_is_data(bring):
+    said, _ = bring([{"key": "a", "value": 1, "derived": ["x"]}], "", status=1)
+    assert "--ignore derived" in said
+
+
+def test_an_export_tells_derived_entries_from_given_ones(server, bring):
+    by_path = {"name": "color", "type": "string", "path": "/color"}
+    given = {"name": "album", "type": "string"}
+    server.cluster.create("photos", indexes=[by_path, given])
+    put = "items", "put", "photos", "a", '{"color": "red"}', "--index", "album=red"
+    assert server.ctl(*put)[0] == 0
+    lines = server.ctl("export", "photos")[1]
+    assert "--add-index album" in bring(lines, "", status=1)[0]
+    (item,) = bring(lines, "", indexes=[given])[1]
+    assert item["indexes"] == {"album": ["red"]}
 
 
 def test_a_further_page_needs_consent(bring):
