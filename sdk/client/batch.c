@@ -23,14 +23,16 @@
 #define KEY_SIZE_MAX      96u        /* a suffix is added; the result has at most 128 bytes */
 #define LINE_SIZE_USUAL   128u       /* without its value */
 #define GROUPS_MARK       ".by-"
-#define GROUPS_MAX        64u /* letters that follow it */
+#define GROUPS_ROOTS      "root" /* in place of the letters: each root has a part of its own */
+#define GROUPS_MAX        64u    /* letters that follow it */
 #define END               UINT32_MAX
 
 static const char LETTERS[GROUPS_MAX + 1] =
     "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_";
 
 /* Grouped: the key ends with a letter for each partition, and those with the same letter share a
- * part. With a single letter, all do. */
+ * part. With a single letter, all do. The first requests of all parts have the same idempotency
+ * key, so a table that was restored with other roots or another seed still recognizes them. */
 enum form { FORM_WHOLE, FORM_SPLIT, FORM_GROUPED };
 
 /* How the form of a batch is recorded: at the end of a key that this file makes, or else as the
@@ -319,6 +321,21 @@ static void take_rest(struct part *p)
     p->first = p->rest > 0 ? first : p->first;
 }
 
+/* Whether an earlier attempt may have sent this request, to a table that has been restored since.
+ * The requests after it may then have had other keys, so the server would not recognize them. */
+static int is_forgotten(const struct part *p)
+{
+    if (p->batch->form != FORM_GROUPED || !p->batch->call->has_key) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < p->count; i++) {
+        if (p->results[i].status == 410 && p->results[i].fate == KVS_FATE_UNKNOWN) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 static void part_done(void *arg, struct kvs_result *take_result)
 {
     struct part *p = arg;
@@ -347,7 +364,7 @@ static void part_done(void *arg, struct kvs_result *take_result)
         b->lines[line].has_own_result = p->results != NULL || p->count == 1;
         line = b->lines[line].next;
     }
-    if (p->results == NULL || take_result->code == KVS_ECANCELED) {
+    if (p->results == NULL || take_result->code == KVS_ECANCELED || is_forgotten(p)) {
         drop_unsent(p);
     } else if ((b->flags & KVS_BATCH_ALL_OR_NONE) == 0) {
         take_rest(p);
@@ -518,7 +535,7 @@ static int can_split(const struct call *call)
 /* The part of a partition. A group has that of its first one. */
 static uint32_t part_of(const struct batch *b, uint32_t root)
 {
-    if (b->form != FORM_GROUPED) {
+    if (b->form != FORM_GROUPED || strcmp(b->groups, GROUPS_ROOTS) == 0) {
         return root;
     }
     return (uint32_t)(strchr(b->groups, b->groups[root % strlen(b->groups)]) - b->groups);
@@ -635,6 +652,9 @@ static const char *groups_in(const struct batch *b)
         return NULL;
     }
     groups = stem + stem_size + strlen(GROUPS_MARK);
+    if (strcmp(groups, GROUPS_ROOTS) == 0) {
+        return groups;
+    }
     return *groups == LETTERS[0] && groups[strspn(groups, LETTERS)] == '\0' ? groups : NULL;
 }
 
@@ -680,9 +700,11 @@ static void form_append(struct call *call)
     struct batch *b = call->data;
     size_t len = strlen(b->key);
 
-    if (!can_split(call) || reads_and_writes(b) ||
-        !groups_append(b, map_table(&call->client->map, call->table))) {
-        (void)snprintf(b->key + len, sizeof b->key - len, "%s", FORMS[b->form].mark);
+    if (!can_split(call)) {
+        (void)snprintf(b->key + len, sizeof b->key - len, "%s", FORMS[FORM_WHOLE].mark);
+    } else if (reads_and_writes(b) ||
+               !groups_append(b, map_table(&call->client->map, call->table))) {
+        (void)snprintf(b->key + len, sizeof b->key - len, GROUPS_MARK GROUPS_ROOTS);
     }
     call->record->r.idempotency_key = record_text(call->record, kvs_slice_str(b->key));
 }

@@ -28,8 +28,7 @@ rm -rf "$data"
 config=$whole
 server_start
 export KVS_ENDPOINTS=$url
-"$build_dir/tests/test_client_live" "$url" 2>&1 || fail "test_client_live with gRPC"
-example $'wrote version 4-0\nhello, world\nand gone' first
+example $'wrote version 1-0\nhello, world\nand gone' first
 example 20 counter 20
 "$build_dir/examples/counter" 50 >/dev/null & # sent together with the next one: none may be lost
 other=$!
@@ -46,6 +45,7 @@ create_table '{"name": "news", "partitions": 1}'
 put news a 1
 put news b 2
 example $'copy a\ncopy b\ncopied ' follow news 3
+"$build_dir/tests/test_client_live" "$url" 2>&1 || fail "test_client_live with gRPC"
 "$build_dir/tests/test_client_documents" "$url" 2>&1 || fail "test_client_documents"
 server_stop
 

@@ -230,6 +230,64 @@ static void test_live__long_batch__is_cut(void **state)
     kvs_result_free(r);
 }
 
+static void copy_restore(const char *query)
+{
+    struct kvs_ask ask = {.verb = "POST", .path = "/v1/tables/sums/backup"};
+    struct kvs_result *backup;
+
+    assert_int_equal(kvs_ask_run(c, &ask, &backup), 0);
+    ask = (struct kvs_ask){.verb = "POST", .path = query, .body = backup->body};
+    assert_int_equal(kvs_ask_run(c, &ask, NULL), 0);
+    kvs_result_free(backup);
+}
+
+/* A new client has a map with all tables. */
+static void batch_run_anew(const char *table, const struct kvs_op *ops, size_t count, char key[128])
+{
+    struct kvs_client *fresh;
+
+    assert_int_equal(connect_to(&fresh), 0);
+    (void)kvs_item_get(fresh, table, S("none"), NULL);    /* it is missing */
+    (void)kvs_batch_run(fresh, table, ops, count, 0, &r); /* the caller reads the sums */
+    (void)snprintf(key, 128, "%s", r->idempotency_key);
+    kvs_result_free(r);
+    kvs_client_free(fresh);
+}
+
+/* A batch that is repeated on a restored table is not applied again, although that divides it in
+ * another way. It both reads and writes, and one of its parts needs two requests. */
+static void test_live__batch_after_restore__applied_once(void **state)
+{
+    enum { COUNT = KVS_BATCH_OPERATION_COUNT_MAX + 8 };
+    static const char *const KEYS[] = {"a", "b", "c", "d", "e", "f"};
+    static const char *const GIVEN[] = {"", "own"};
+    static struct kvs_op ops[COUNT];
+
+    (void)state;
+    for (size_t i = 0; i < COUNT; i++) {
+        ops[i] = (struct kvs_op){.kind = KVS_OP_ADD, .key = S(KEYS[i < 6 ? i : 0]), .by = 1};
+    }
+    ops[COUNT - 1].kind = KVS_OP_GET;
+    ops[COUNT - 1].by = 0;
+    for (size_t k = 0; k < KVS_ARRAY_COUNT(GIVEN); k++) {
+        char key[128];
+
+        assert_int_equal(kvs_table_create(c, "{\"name\":\"sums\",\"partitions\":4}", NULL), 0);
+        ops[0].idempotency_key = k == 0 ? NULL : GIVEN[k];
+        batch_run_anew("sums", ops, COUNT, key);
+        copy_restore("/v1/restore?table=copy&partitions=7&seed=1");
+        ops[0].idempotency_key = key;
+        batch_run_anew("copy", ops, COUNT, (char[128]){0});
+        for (size_t i = 0; i < KVS_ARRAY_COUNT(KEYS); i++) {
+            assert_int_equal(kvs_item_get(c, "copy", S(KEYS[i]), &r), 0);
+            assert_int_equal(strtol(r->item.value.ptr, NULL, 10), i == 0 ? COUNT - 6 : 1);
+            kvs_result_free(r);
+        }
+        assert_int_equal(kvs_table_delete(c, "copy", NULL), 0);
+        assert_int_equal(kvs_table_delete(c, "sums", NULL), 0);
+    }
+}
+
 /* A batch with all kinds of operations. With KVS_BATCH_ALL_OR_NONE nothing changes if one condition
  * fails. */
 static void test_live__batch__kinds_and_all_or_none(void **state)
@@ -437,6 +495,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_live__add_with_many_partitions__each_counts),
         cmocka_unit_test(test_live__many__batch_list_query),
         cmocka_unit_test(test_live__long_batch__is_cut),
+        cmocka_unit_test(test_live__batch_after_restore__applied_once),
         cmocka_unit_test(test_live__batch__kinds_and_all_or_none),
         cmocka_unit_test(test_live__wrong_calls__say_what),
         cmocka_unit_test(test_live__map__is_followed),
