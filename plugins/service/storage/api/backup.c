@@ -3,7 +3,7 @@
  * A consistent copy of a partition, fetched page by page by `kvsctl backup`.
  *
  * The client starts a backup on all partitions at the same time, and then fetches pages from each
- * in turn. Items provided by the partition (engine/copy.c) wait here as JSON lines. A page is kept
+ * in turn. Items provided by the partition (engine/features/copy.c) wait here as JSON lines. A page is kept
  * until the next one is requested, so a lost response can be repeated. The last page is empty.
  *
  * Writes never wait for a backup. It is aborted if it is not fetched as fast as the partition
@@ -28,8 +28,8 @@
 
 #include "api/api.h"
 #include "api/restore/traces.h"
-#include "keys/keys.h"
-#include "times.h"
+#include "features/keys/keys.h"
+#include "features/transactions/times.h"
 
 #define PAGE_BYTES (256u << 10) /* approximate size of a page */
 /* If more lines have piled up, a page ends with the line that reaches this size. */

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
  * B9: the traces of recent writes on their way through a backup. They travel in the lists of
- * trace_lists.h, with the words of answers/saved.h. */
+ * trace_lists.h, with the words of engine/features/saved_traces.h. */
 #ifndef STORAGE_API_TRACES_H
 #define STORAGE_API_TRACES_H
 
-#include "answers/saved.h"
 #include "api/api.h"
+#include "features/saved_traces.h"
 #include "trace_lists.h"
 
 #define KIND_TRACED          't' /* begins the cursor of a page with traces */
