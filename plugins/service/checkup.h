@@ -9,15 +9,12 @@
 #include "kvs/batch.h"
 #include "kvs/support.h"
 
-/* Returns NULL if the host has none, or is out of memory. */
+/* Returns NULL if the host is out of memory. */
 static inline json_t *checkup_own(const struct kvs_host *host, const struct kvs_mem_tag *tag)
 {
     struct kvs_buf text;
     json_t *checkup;
 
-    if (host->checkup == NULL) {
-        return NULL;
-    }
     kvs_buf_init(&text, host, tag);
     host->checkup(host->ctx, &text);
     checkup = text.failed ? NULL : json_loadb(text.ptr, text.len, 0, NULL);

@@ -37,9 +37,7 @@ static inline void clock_set(const struct kvs_host *host, int64_t zero_ms, int64
     if (latest_ms == 0) {
         kvs_clock_set(host, zero_ms);
     }
-    if (host->clock_latest_ms != NULL) {
-        __atomic_store_n(host->clock_latest_ms, latest_ms, __ATOMIC_RELEASE);
-    }
+    __atomic_store_n(host->clock_latest_ms, latest_ms, __ATOMIC_RELEASE);
     kvs_clock_set(host, zero_ms);
 }
 

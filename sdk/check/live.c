@@ -27,6 +27,7 @@ struct kvs_watch {
 
 static struct {
     struct kvs_mock *mock;
+    struct kvs_budget budget;
     struct kvs_host host, base;
     pthread_mutex_t lock;
     pthread_t main;
@@ -323,6 +324,7 @@ const struct kvs_host *live_open(struct kvs_mock *m)
     live.host.alloc_or_abort = live_alloc_or_abort;
     live.host.realloc = live_realloc;
     live.host.free = live_free;
+    kvs_mock_budget_init(&live.budget, &live.host);
     live.host.now_ms = live_now_ms;
     live.host.mono_ns = live_mono_ns;
     live.host.random = live_random;

@@ -574,6 +574,7 @@ static void table_fill(struct kvs_mock *m)
     mock_request_fill(m);
     mock_ask_fill(m);
     mock_waits_fill(m);
+    mock_process_fill(m);
 }
 
 struct kvs_mock *kvs_mock_new(const struct kvs_mock_conf *conf)

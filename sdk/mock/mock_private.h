@@ -67,6 +67,7 @@ struct fault {
 struct kvs_mock {
     struct kvs_host host;
     struct kvs_fs fs;
+    struct kvs_budget budget;
     uint64_t rng, now_ns, work_ns;
     int64_t wall_offset_ms, clock_zero_ms, clock_latest_ms;
     uint64_t stalled;       /* number of events since the clock has advanced */
@@ -159,6 +160,7 @@ void mock_ask_fill(struct kvs_mock *m);
 void mock_asks_forget(struct kvs_mock *m);
 
 void mock_waits_fill(struct kvs_mock *m);
+void mock_process_fill(struct kvs_mock *m);
 /* Forgets the service that was in this memory, whose address the next one may get. */
 void mock_waits_freed(struct kvs_mock *m, const void *memory);
 void mock_waits_forget(struct kvs_mock *m);

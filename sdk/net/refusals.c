@@ -36,12 +36,10 @@ static void report(const struct kvs_host *host, const char *text, const char *ad
     struct kvs_finding f = {
         .name = "clients_refused", .text = text, .advice = advice, .is_fault = 1};
 
-    if (host->finding != NULL) {
-        host->finding(host->ctx, &f);
-        f.text = ""; /* so it ends by itself */
-        f.from_ms = (uint64_t)time(NULL) * 1000u + QUIET_MS;
-        host->finding(host->ctx, &f);
-    }
+    host->finding(host->ctx, &f);
+    f.text = ""; /* so it ends by itself */
+    f.from_ms = (uint64_t)time(NULL) * 1000u + QUIET_MS;
+    host->finding(host->ctx, &f);
 }
 
 void kvs_refused_at_limit(struct kvs_refusals *r, const struct kvs_host *host,

@@ -24,9 +24,6 @@ void kvs_respond(struct kvs_request *req, uint32_t status, const char *type, str
 
 const struct kvs_host *kvs_output_memory(const struct kvs_host *host, const struct kvs_request *req)
 {
-    if (host->budget == NULL) {
-        return host;
-    }
     return (req->flags & KVS_REQUEST_FIRST) != 0 ? host->budget->output_first
                                                  : host->budget->output;
 }

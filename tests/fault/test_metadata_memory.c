@@ -107,6 +107,7 @@ static const char *const COMMANDS[] = {
 struct fixture {
     struct kvs_mock *mock;
     struct kvs_host host;
+    struct kvs_budget budget;
     struct meta_state s;
 };
 
@@ -119,6 +120,7 @@ static void fixture_open(struct fixture *f, size_t commands)
     f->host = *kvs_mock_host(f->mock);
     mock_alloc = f->host.alloc;
     f->host.alloc = host_alloc;
+    kvs_mock_budget_init(&f->budget, &f->host);
     f->host.panic = host_panic;
     state_init(&f->s, &f->host);
     for (size_t i = 0; i < commands; i++) {

@@ -139,6 +139,7 @@ void fuzz_world_open(struct fuzz_world *w)
         w->table.realloc = mem_realloc;
         w->table.free = mem_free;
     }
+    kvs_mock_budget_init(&w->budget, &w->table);
     w->host = &w->table;
     held = 0;
     w->persistence = &fuzz_persistence_ops;

@@ -23,6 +23,7 @@ struct fuzz_world {
     struct kvs_mock *mock;
     /* That of the mock, but with memory directly from malloc, which is faster. */
     struct kvs_host table;
+    struct kvs_budget budget;
     const struct kvs_host *host;
     const struct kvs_plugin *btree, *lz4;
     void *btree_self, *lz4_self;

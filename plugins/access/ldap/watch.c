@@ -11,10 +11,8 @@
 
 void finding_tell(const struct directory *d, const char *name, const char *text, const char *advice)
 {
-    if (d->host->finding != NULL) {
-        d->host->finding(d->host->ctx,
-                         &(struct kvs_finding){.name = name, .text = text, .advice = advice});
-    }
+    d->host->finding(d->host->ctx,
+                     &(struct kvs_finding){.name = name, .text = text, .advice = advice});
 }
 
 static void on_look(struct kvs_work *work)

@@ -267,13 +267,11 @@ static void status_tell(const struct oidc *o, const char *error)
         (void)snprintf(text, sizeof text, "cannot fetch the keys of the issuer %.200s: %s",
                        o->conf->issuer, error);
     }
-    if (o->host->finding != NULL) {
-        o->host->finding(o->host->ctx, &(struct kvs_finding){
-                                           .name = "issuer_unreachable",
+    o->host->finding(o->host->ctx,
+                     &(struct kvs_finding){.name = "issuer_unreachable",
                                            .text = text,
                                            .advice = "check the issuer and ca_file. Meanwhile the "
                                                      "keys that were fetched before stay in use"});
-    }
 }
 
 static void on_fetch(struct kvs_work *work)

@@ -208,13 +208,11 @@ static void on_map(struct kvs_call *call, int rc)
 
 static void readiness_tell(const struct archiver *a, const char *text)
 {
-    if (a->host->finding != NULL) {
-        a->host->finding(a->host->ctx,
-                         &(struct kvs_finding){
-                             .name = "archive_would_stop",
-                             .text = text,
-                             .advice = "give it the credentials of the bucket before it leads"});
-    }
+    a->host->finding(
+        a->host->ctx,
+        &(struct kvs_finding){.name = "archive_would_stop",
+                              .text = text,
+                              .advice = "give it the credentials of the bucket before it leads"});
 }
 
 static void readiness_run(struct kvs_work *work)

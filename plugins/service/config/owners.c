@@ -50,9 +50,7 @@ int owners_update(const struct config *self, struct kvs_request *req, struct own
     kvs_buf_init(&g.names, self->host, &config_memory);
     kvs_buf_init(&g.patterns, self->host, &config_memory);
     kvs_buf_append_str(&g.names, ",");
-    if (self->host->tables_each != NULL) {
-        self->host->tables_each(self->host->ctx, gather, &g);
-    }
+    self->host->tables_each(self->host->ctx, gather, &g);
     o->tables = req->tables;
     rc = update(&req->arena, &o->names, &g.names);
     if (rc == 0) {

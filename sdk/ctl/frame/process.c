@@ -136,12 +136,15 @@ static uint64_t heap_now_ms(void *ctx)
     return now_ms();
 }
 
+static int64_t clock_zero_ms = KVS_CLOCK_OWN;
+
 const struct kvs_host ctl_heap = {
     .size = sizeof(struct kvs_host),
     .alloc = heap_alloc,
     .realloc = heap_realloc,
     .free = heap_free,
     .now_ms = heap_now_ms,
+    .clock_zero_ms = &clock_zero_ms,
 };
 
 char *textv(struct ctl *ctl, const char *fmt, va_list args)

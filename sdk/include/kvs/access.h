@@ -143,8 +143,7 @@ struct kvs_audit_event {
 /* Whether a trail records events of this level. */
 static inline int kvs_audit_wants(const struct kvs_host *host, uint32_t level)
 {
-    return host->audit_level != NULL &&
-           __atomic_load_n(host->audit_level, __ATOMIC_RELAXED) >= level;
+    return __atomic_load_n(host->audit_level, __ATOMIC_RELAXED) >= level;
 }
 
 /* Whether something of this level must not begin, because it could not be recorded. */

@@ -93,7 +93,7 @@ static inline uint32_t kvs_reserve(const struct kvs_host *host, struct kvs_reser
 {
     uint32_t lack = KVS_LACK_NONE;
 
-    if (host->budget != NULL && (bytes | r->bytes) >= KVS_BUDGET_SMALL) {
+    if ((bytes | r->bytes) >= KVS_BUDGET_SMALL) {
         lack = host->budget->reserve(r->use, r->bytes, bytes, other_bytes);
     }
     if (lack == KVS_LACK_NONE) {
@@ -106,7 +106,7 @@ static inline uint32_t kvs_reserve(const struct kvs_host *host, struct kvs_reser
 static inline void kvs_reserve_anyway(const struct kvs_host *host, struct kvs_reservation *r,
                                       uint64_t bytes)
 {
-    if (host->budget != NULL && (bytes | r->bytes) >= KVS_BUDGET_SMALL) {
+    if ((bytes | r->bytes) >= KVS_BUDGET_SMALL) {
         host->budget->count(r->use, r->bytes, bytes);
     }
     r->bytes = bytes;
@@ -115,13 +115,13 @@ static inline void kvs_reserve_anyway(const struct kvs_host *host, struct kvs_re
 /* Whether a request has just been refused because of others. */
 static inline int kvs_memory_is_short(const struct kvs_host *host)
 {
-    return host->budget != NULL && host->budget->lack() == KVS_LACK_PASSING;
+    return host->budget->lack() == KVS_LACK_PASSING;
 }
 
 /* Whether requests could take so much more. For memory that only makes them faster. */
 static inline int kvs_memory_is_spare(const struct kvs_host *host, uint32_t use, uint64_t bytes)
 {
-    return host->budget == NULL || host->budget->taken(use) + bytes <= host->budget->capacity(use);
+    return host->budget->taken(use) + bytes <= host->budget->capacity(use);
 }
 
 struct kvs_buf;

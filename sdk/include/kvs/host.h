@@ -366,31 +366,31 @@ struct kvs_host {
     /* Let a request wait, and end that; see kvs_suspend and kvs_wake in method.h. */
     void (*suspend)(void *ctx, struct kvs_request *req, struct kvs_wait *w, uint64_t limit_ms);
     void (*wake)(void *ctx, struct kvs_wait *w);
-    /* Processor time that the calling thread has used. May be NULL; see kvs_processor_ns. */
+    /* Processor time that the calling thread has used. See kvs_processor_ns. */
     uint64_t (*processor_ns)(void *ctx);
-    /* An enum kvs_loop_load, for the last fraction of a second. Thread-safe. May be NULL. */
+    /* An enum kvs_loop_load, for the last fraction of a second. Thread-safe. */
     uint32_t (*loop_load)(void *ctx, uint32_t loop);
 
     /* Makes the host reload, as on SIGHUP, whenever this file or directory has changed. Call it in
-     * init or reload, before reading the file. May be NULL; see kvs_reload_on_change. */
+     * init or reload, before reading the file. See kvs_reload_on_change. */
     void (*reload_on_change)(void *ctx, const char *path);
-    /* The bytes that all threads have allocated with this tag. Thread-safe. May be NULL. */
+    /* The bytes that all threads have allocated with this tag. Thread-safe. */
     uint64_t (*memory_used)(void *ctx, const struct kvs_mem_tag *tag);
     uint64_t memory_max_bytes; /* the limit of the container at the start; 0: none */
     /* Counts the commands of a request with KVS_REQUEST_COMMANDS. method_stats has their durations
-     * under "commands.read" and "commands.write". Only on loops. May be NULL. */
+     * under "commands.read" and "commands.write". Only on loops. */
     void (*count_commands)(void *ctx, const struct kvs_commands *commands);
 
-    /* What the cluster says about the time, for all plugins; see kvs_now_ms. May be NULL. */
+    /* What the cluster says about the time, for all plugins; see kvs_now_ms. */
     int64_t *clock_zero_ms;
     /* Like memory_max_bytes, but as it is now. It reads files, so call it only in init or reload.
-     * The host reloads when it has changed. May be NULL. */
+     * The host reloads when it has changed. */
     uint64_t (*memory_max)(void *ctx);
 
-    /* Like clock_zero_ms; see kvs_latest_ms. May be NULL. */
+    /* Like clock_zero_ms; see kvs_latest_ms. */
     int64_t *clock_latest_ms;
     /* Says how much memory the process should need (0: unknown). Near that, as near the limit of
-     * its container, it keeps no freed pages. Thread-safe. May be NULL. */
+     * its container, it keeps no freed pages. Thread-safe. */
     void (*memory_expect)(void *ctx, uint64_t bytes);
     /* The feature level of the release that has created the data directory; for releases before
      * 0.7.0, of the last one that has used it. So a stricter default can spare upgraded servers.
@@ -398,35 +398,33 @@ struct kvs_host {
     uint32_t first_level;
     uint32_t reserved2;
     /* The audit trail, for what the host does not see as a request; use them through kvs/access.h.
-     * Thread-safe. All three may be NULL. */
+     * Thread-safe. */
     const uint32_t *audit_level;
     void (*audit)(void *ctx, const struct kvs_audit_event *event);
     int (*audit_is_full)(void *ctx, uint32_t level);
-    /* The keys for encryption at rest; see kvs/encryption.h. May be NULL. */
+    /* The keys for encryption at rest; see kvs/encryption.h. NULL if the server has none. */
     const struct kvs_keys *keys;
 
     /* Appends a JSON object: this server's `plugins` and `keys`, and `findings` such as what would
-     * keep it from restarting, each with code, text, advice and fault. Thread-safe. May be NULL. */
+     * keep it from restarting, each with code, text, advice and fault. Thread-safe. */
     void (*checkup)(void *ctx, struct kvs_buf *out);
-    /* Adds a finding, in place of this plugin's last one with its name. Thread-safe. May be
-     * NULL. */
+    /* Adds a finding, in place of this plugin's last one with its name. Thread-safe. */
     void (*finding)(void *ctx, const struct kvs_finding *finding);
 
     /* Has the data directory keep a fact, by which later configurations are judged; see
      * kvs_review.recall. Each plugin has its own names. The value is one line of less than
-     * KVS_FACT_SIZE bytes, and is not encrypted; "" deletes the fact. Thread-safe. May be NULL. */
+     * KVS_FACT_SIZE bytes, and is not encrypted; "" deletes the fact. Thread-safe. */
     void (*remember)(void *ctx, const char *name, const char *value);
     /* Says why this server, though ready, cannot yet take the place of another; "": now it can.
-     * Only probes with "KVS-Ready: refilled" fail for that. Thread-safe. May be NULL. */
+     * Only probes with "KVS-Ready: refilled" fail for that. Thread-safe. */
     void (*refilling_set)(void *ctx, const char *reason);
 
-    /* The number of the thread that runs this loop now; see KVS_CAP_ANY_THREAD. Thread-safe. May be
-     * NULL. */
+    /* The number of the thread that runs this loop now; see KVS_CAP_ANY_THREAD. Thread-safe. */
     uint32_t (*loop_thread)(void *ctx, uint32_t loop);
     /* Calls fn with the patterns of each token and grant that is limited to some tables, in the
-     * form of kvs_request.tables. Expired tokens count, too. Only on event loops. May be NULL. */
+     * form of kvs_request.tables. Expired tokens count, too. Only on event loops. */
     void (*tables_each)(void *ctx, void (*fn)(void *arg, const char *tables), void *arg);
-    /* The memory of requests in progress; see kvs/budget.h. May be NULL. */
+    /* The memory of requests in progress; see kvs/budget.h. */
     const struct kvs_budget *budget;
 };
 
@@ -441,16 +439,14 @@ struct kvs_host {
 
 static inline void kvs_reload_on_change(const struct kvs_host *host, const char *path)
 {
-    if (host->reload_on_change != NULL && path[0] != '\0') {
+    if (path[0] != '\0') {
         host->reload_on_change(host->ctx, path);
     }
 }
 
 static inline void kvs_remember(const struct kvs_host *host, const char *name, const char *value)
 {
-    if (host->remember != NULL) {
-        host->remember(host->ctx, name, value);
-    }
+    host->remember(host->ctx, name, value);
 }
 
 /* Aborts the process if a condition is false, even in release builds, because that is a bug in kvs.
@@ -524,23 +520,19 @@ static inline uint64_t kvs_mono_ns(const struct kvs_host *host)
 
 static inline int64_t kvs_clock_get(const struct kvs_host *host)
 {
-    return host->clock_zero_ms == NULL ? KVS_CLOCK_OWN
-                                       : __atomic_load_n(host->clock_zero_ms, __ATOMIC_RELAXED);
+    return __atomic_load_n(host->clock_zero_ms, __ATOMIC_RELAXED);
 }
 
 static inline void kvs_clock_set(const struct kvs_host *host, int64_t zero_ms)
 {
-    if (host->clock_zero_ms != NULL) {
-        __atomic_store_n(host->clock_zero_ms, zero_ms, __ATOMIC_RELAXED);
-    }
+    __atomic_store_n(host->clock_zero_ms, zero_ms, __ATOMIC_RELAXED);
 }
 
 /* Until most servers of a cluster have agreed, its time is that of the earliest clock.
  * This is then the zero of the latest one, and otherwise 0. */
 static inline int64_t kvs_clock_latest(const struct kvs_host *host)
 {
-    return host->clock_latest_ms == NULL ? 0
-                                         : __atomic_load_n(host->clock_latest_ms, __ATOMIC_ACQUIRE);
+    return __atomic_load_n(host->clock_latest_ms, __ATOMIC_ACQUIRE);
 }
 
 static inline int kvs_clock_is_agreed(int64_t zero_ms)
@@ -587,17 +579,15 @@ static inline uint64_t kvs_latest_ms(const struct kvs_host *host)
     return latest_ms > now_ms ? latest_ms : now_ms;
 }
 
-/* Without processor_ns, as in a simulation, all time counts. */
 static inline uint64_t kvs_processor_ns(const struct kvs_host *host)
 {
-    return host->processor_ns != NULL ? host->processor_ns(host->ctx) : kvs_mono_ns(host);
+    return host->processor_ns(host->ctx);
 }
 
-/* Some fake hosts in tests have no tokens_set. */
 static inline int kvs_tokens_set(const struct kvs_host *host, uint64_t version,
                                  struct kvs_slice text)
 {
-    return host->tokens_set != NULL ? host->tokens_set(host->ctx, version, text) : 0;
+    return host->tokens_set(host->ctx, version, text);
 }
 
 /* Stops a timer, if there is one, and sets it to NULL. */

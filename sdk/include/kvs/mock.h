@@ -27,6 +27,7 @@
 #ifndef KVS_MOCK_H
 #define KVS_MOCK_H
 
+#include "kvs/budget.h"
 #include "kvs/host.h"
 #include "kvs/method.h"
 #include "kvs/plugin.h"
@@ -65,6 +66,9 @@ void kvs_mock_run_until(struct kvs_mock *m, const int *flag);
 /* Changes the wall clock, but not the monotonic clock. */
 void kvs_mock_wall_jump(struct kvs_mock *m, int64_t ms);
 
+/* For a copy of the mock's host with other functions for memory: makes the memory of requests come
+ * from those, too. `budget` must live as long as the copy. */
+void kvs_mock_budget_init(struct kvs_budget *budget, struct kvs_host *host);
 /* Sets host->keys, which is NULL at first; see kvs/encryption.h. */
 void kvs_mock_keys(struct kvs_mock *m, const struct kvs_keys *keys);
 

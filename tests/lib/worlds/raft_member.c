@@ -443,8 +443,27 @@ static void set_option(struct raft_conf *conf, const char *text)
     }
 }
 
+static int host_find(void *ctx, uint32_t kind, const char *name, const void **ret_ops,
+                     void **ret_self, struct kvs_error *err)
+{
+    (void)ctx;
+    (void)kind;
+    (void)ret_ops;
+    (void)ret_self;
+    return kvs_err(err, KVS_ENOTFOUND, "there is no plugin '%s'", name);
+}
+
+static void host_remember(void *ctx, const char *name, const char *value)
+{
+    (void)ctx;
+    (void)name;
+    (void)value;
+}
+
 static void host_fill(char **argv)
 {
+    static int64_t clock_zero_ms, clock_latest_ms;
+
     me.host = (struct kvs_host){.size = sizeof me.host,
                                 .node_id = argv[2],
                                 .rack = "",
@@ -457,6 +476,10 @@ static void host_fill(char **argv)
                                 .free = host_free,
                                 .now_ms = host_now_ms,
                                 .mono_ns = host_mono_ns,
+                                .clock_zero_ms = &clock_zero_ms,
+                                .clock_latest_ms = &clock_latest_ms,
+                                .remember = host_remember,
+                                .find = host_find,
                                 .random = host_random,
                                 .cluster_key = host_cluster_key,
                                 .loop_current = host_loop,

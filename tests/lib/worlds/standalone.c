@@ -98,6 +98,7 @@ void standalone_init(struct standalone *s, const char *folder)
     s->mock = kvs_mock_new(&(struct kvs_mock_conf){.seed = 1, .loop_count = 2, .log_level = 3});
     kvs_mock_split_arenas(s->mock);
     s->host = *kvs_mock_host(s->mock);
+    kvs_mock_budget_init(&s->budget, &s->host);
     s->host.call = call_here;
     *member = (struct fake_member){.cluster = &s->cluster, .mock = s->mock, .id = "mock-1"};
     kvs_mock_add(s->mock, KVS_KIND_CONSENSUS, "fake", &FAKE_CONSENSUS_OPS, member);

@@ -11,6 +11,7 @@
 
 struct standalone {
     struct kvs_mock *mock;
+    struct kvs_budget budget;
     struct kvs_host host; /* what plugins get; a test may change it before it adds one */
     struct fake_cluster cluster;
     const char *folder; /* of the plugin files */

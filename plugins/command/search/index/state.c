@@ -60,9 +60,7 @@ static void missing_set(struct search *search, struct index *index, uint64_t cou
     (void)atomic_fetch_add_explicit(&search->missing_count, count - index->missing_count,
                                     memory_order_seq_cst);
     index->missing_count = count;
-    if (search->host->finding != NULL) {
-        missing_report(search);
-    }
+    missing_report(search);
 }
 
 /* ---- which indexes there are ----------------------------------------------------------------- */

@@ -75,7 +75,7 @@ void stats_frame(struct call *call, struct kvs_slice commands, const struct kvs_
         call->is_unreported = 0;
         audit_frame(call, commands, rows, o);
     }
-    if (!call->is_counted || c->hub->is_stopped || host->count_commands == NULL) {
+    if (!call->is_counted || c->hub->is_stopped) {
         return;
     }
     for (size_t i = 0; i < rows->len / sizeof *t.rows && t.rows[i].at < commands.len; i++) {
