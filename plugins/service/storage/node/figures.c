@@ -135,15 +135,13 @@ static void stuck_report(struct storage *s)
                        "minute",
                        t->name, (uint32_t)stream);
     }
-    if (host->finding != NULL) {
-        host->finding(host->ctx,
-                      &(struct kvs_finding){
-                          .name = "transaction_stuck",
-                          .text = text,
-                          .advice = "give all partitions a leader and enough replicas in sync, and "
-                                    "free full disks. If a table is lost, delete it with --force",
-                          .is_fault = 1});
-    }
+    host->finding(host->ctx,
+                  &(struct kvs_finding){
+                      .name = "transaction_stuck",
+                      .text = text,
+                      .advice = "give all partitions a leader and enough replicas in sync, and "
+                                "free full disks. If a table is lost, delete it with --force",
+                      .is_fault = 1});
 }
 
 void figures_show(struct storage *s, const struct balance *memory)

@@ -14,9 +14,7 @@ static int is_behind(const struct placement *p, int me)
 
 static void tell(const struct storage *s, const char *reason)
 {
-    if (s->host->refilling_set != NULL) {
-        s->host->refilling_set(s->host->ctx, reason);
-    }
+    s->host->refilling_set(s->host->ctx, reason);
 }
 
 /* Returns whether it is behind in the table, and adds the replicas that can catch up. */
