@@ -45,7 +45,7 @@ def two_of_three_return(_folder: str) -> None:
         until("the old server is told", lambda: "too old" in third.log())
         restart(c, third, NEW)
         c.wait_whole()
-        until("the level rises", lambda: level(first) == below + 3)
+        until("the level rises", lambda: level(first) == below + 2)
 
 
 def combined_server_is_early(_folder: str) -> None:

@@ -50,18 +50,11 @@ async function* pagesOf(copy: Copy): AsyncGenerator<Response> {
   }
 }
 
-/* Returns the parameter that ends the pause. Clusters without transactions have none. */
+/* Returns the parameter that ends the pause. */
 async function pauseOf(copy: Copy): Promise<string> {
-  try {
-    const { pause } = await callJson<{ pause?: string }>('POST', copy.path.replace('?', '/pause?'));
+  const { pause } = await callJson<{ pause: string }>('POST', copy.path.replace('?', '/pause?'));
 
-    return pause ? `&pause=${pause}` : '';
-  } catch (e) {
-    if (e instanceof Problem && e.code === 'resource_not_found') {
-      return '';
-    }
-    throw e;
-  }
+  return `&pause=${pause}`;
 }
 
 /* All partitions pause their transactions before the first copy begins, so none is saved in part. */

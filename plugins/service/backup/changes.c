@@ -295,18 +295,13 @@ static json_t *cursor_of(struct kvs_slice page)
                : NULL;
 }
 
-static int may_have_transactions(const struct archiver *a)
-{
-    return archive_number(a->map, "feature_level") >= KVS_LEVEL_TRANSACTIONS;
-}
-
 /* T13: called when a partition has been read to its end. A transaction that is not in it yet may
  * have an earlier time than the request. Without the header, nothing new is known. */
 static void note_read(const struct archiver *a, uint64_t *read_ms, uint64_t asked_ms)
 {
     uint64_t complete_ms = a->ask.complete_ms;
 
-    if (!may_have_transactions(a) || complete_ms > asked_ms || *read_ms > asked_ms) {
+    if (complete_ms > asked_ms || *read_ms > asked_ms) {
         *read_ms = asked_ms;
     } else if (complete_ms > *read_ms) {
         *read_ms = complete_ms - 1;
@@ -324,12 +319,11 @@ static int read_partition(struct archiver *a, struct table *t, uint32_t partitio
         uint64_t asked_ms = kvs_now_ms(a->host);
         int len = snprintf(clock, sizeof clock, "%" PRIu64, asked_ms);
         json_t *after = json_array_get(t->cursors, partition), *next;
-        const struct kvs_call_arg args[] = {
-            {"partitions", kvs_slice_str(number)},
-            {"after", kvs_slice_str(json_string_value(after))},
-            {"max_bytes", kvs_slice_str(PAGE_BYTES_TEXT)},
-            {may_have_transactions(a) ? "clock" : NULL, kvs_slice(clock, (size_t)len)},
-            {NULL, {NULL, 0}}};
+        const struct kvs_call_arg args[] = {{"partitions", kvs_slice_str(number)},
+                                            {"after", kvs_slice_str(json_string_value(after))},
+                                            {"max_bytes", kvs_slice_str(PAGE_BYTES_TEXT)},
+                                            {"clock", kvs_slice(clock, (size_t)len)},
+                                            {NULL, {NULL, 0}}};
         int rc = ask_leader(a, t, partition, "items.changes", args, err);
         struct kvs_slice page = kvs_buf_slice(&a->ask.reply);
 

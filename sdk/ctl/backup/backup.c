@@ -314,6 +314,6 @@ const struct command BACKUP_COMMANDS[] = {
      "kvsctl backup /srv/backup/monday\n"
      "kvsctl backup /srv/backup/orders orders carts\n"
      "kvsctl backup /srv/backup/monday --key-file /etc/kvs/keys",
-     backup_run, 0, NULL},
+     backup_run, COMMAND_NEEDS_FLOOR, NULL},
     {.noun = NULL},
 };

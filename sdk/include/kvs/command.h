@@ -181,8 +181,8 @@ struct kvs_command_names {
  *
  * If the command only reads, `finish` may append another plan to `next` instead of replying. That
  * begins a further round: `result` is emptied, and `scan`, `merge` and `finish` follow the new
- * plan. This needs `has_rounds`, which is 0 while a server of 0.10.0 may take part. After a split,
- * all partitions get the round with an empty cursor, even if `resume` has named only some.
+ * plan. In `run`, `has_rounds` says whether that is possible. After a split, all partitions get the
+ * round with an empty cursor, even if `resume` has named only some.
  *
  * The command as a whole is neither atomic nor a snapshot. If a partition fails or commands.timeout
  * passes, the client gets an error. After a split, `result` is emptied, and all slices start again

@@ -7,17 +7,10 @@
 #ifndef KVS_LEVELS_H
 #define KVS_LEVELS_H
 
-#define KVS_LEVEL_SAME_DEFAULTS  11u /* no default depends on the cluster's first release */
-#define KVS_LEVEL_OWN_VERSIONS   11u /* a new table begins above the epochs of all others */
-#define KVS_LEVEL_INDEX_CHECKS   11u /* a new index is dropped if a stored item does not fit it */
-#define KVS_LEVEL_JOB_RESTS      11u /* a canceled job keeps how much it had left to move */
-#define KVS_LEVEL_TRACES         11u /* snapshots have the traces of dropped responses */
-#define KVS_LEVEL_TRANSACTIONS   11u /* partitions may have intents, and records an origin */
-#define KVS_LEVEL_RANGES         11u /* several values, previous pages, ranks and live queries */
-#define KVS_LEVEL_UPSERTS        11u /* and the operators of patches, and functions in filters */
-#define KVS_LEVEL_HEIRS          11u /* a move that is ready keeps the lead among its targets */
-#define KVS_LEVEL_ROUNDS         11u /* a command without a key may have several rounds */
-#define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
+#define KVS_LEVEL_TRACES       11u /* snapshots have the traces of dropped responses */
+#define KVS_LEVEL_TRANSACTIONS 11u /* partitions may have intents, and records an origin */
+#define KVS_LEVEL_RANGES       11u /* several values, previous pages, ranks and live queries */
+#define KVS_LEVEL_UPSERTS      11u /* and the operators of patches, and functions in filters */
 
 #define KVS_LEVEL_JOINT_RENAMES  12u /* several tables can be replaced in one step */
 #define KVS_LEVEL_EXACT_NUMBERS  12u /* the given entries of an index keep all digits */

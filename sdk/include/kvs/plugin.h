@@ -46,7 +46,7 @@ extern "C" {
 #define KVS_ABI_MAJOR 1
 #define KVS_ABI_MINOR 11
 /* The oldest minor version that the host accepts, which is that of KVS_FLOOR_RELEASE. */
-#define KVS_ABI_MINOR_FLOOR 9
+#define KVS_ABI_MINOR_FLOOR 10
 
 /* The feature level of this release. It rises with each release that stores or replicates something
  * that an earlier one would misread; kvs/levels.h lists what each level adds. A cluster has
@@ -56,8 +56,8 @@ extern "C" {
 /* The floor is the feature level of a recent release. This release works only with servers
  * that have reached it, so code tests for a level only if that is above the floor, or in order to
  * read stored data. */
-#define KVS_FEATURE_FLOOR 10u
-#define KVS_FLOOR_RELEASE "0.10.0"
+#define KVS_FEATURE_FLOOR 11u
+#define KVS_FLOOR_RELEASE "0.11.0"
 
 /* Values are part of the ABI. */
 enum kvs_kind {

@@ -111,7 +111,8 @@ enum frame_kind {
      * The context is a u8 of enum command_step; the sized plan; and the cursor of a STEP_SCAN or
      * the result for a STEP_FINISH. A reply ends the command. Otherwise there is a NOTE_PLAN, a
      * NOTE_SLICE, or both: with one partition, a STEP_RUN that only reads has the first slice.
-     * In place of a cursor, a STEP_RUN has one byte if its sender can drive further rounds. */
+     * In place of a cursor, a STEP_RUN has one byte, without which a server of 0.11.0 allows no
+     * further rounds. */
     FRAME_STEP = 19,
 };
 

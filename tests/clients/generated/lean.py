@@ -35,7 +35,7 @@ def value_of(chance: Random) -> tuple[bytes, str, Any]:
 
 
 class Response:
-    """Rows for some keys, a few of them as a server of 0.10.0 writes them."""
+    """Rows for some keys, a few of them in the usual form."""
 
     def __init__(self, chance: Random, call: str) -> None:
         self.call = call

@@ -15,10 +15,11 @@ def kvsctl(build: Path, url: str, words: str) -> subprocess.CompletedProcess[str
     return subprocess.run(command, input="", capture_output=True, text=True)
 
 
-@pytest.mark.parametrize("level", [None, 9])
+@pytest.mark.parametrize("level", [None, 10])
 @pytest.mark.parametrize(
     "words",
     [
+        "backup monday",
         "restore monday",
         "import notes",
         "export notes",

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 LAST_RELEASE = "3d8d8a0e"
-AT_FLOOR = "3764a381"  # KVS_FLOOR_RELEASE
-BELOW_FLOOR = "1d9dcfeb"  # the release before that
+AT_FLOOR = "3d8d8a0e"  # KVS_FLOOR_RELEASE
+BELOW_FLOOR = "3764a381"  # the release before that
 SOURCE = Path(__file__).resolve().parents[3]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "kvs"
 BUILD = """git -C "$0" archive "$1" | tar -x

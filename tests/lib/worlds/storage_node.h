@@ -24,8 +24,8 @@
 #include "replica/wire.h"
 #include "wal_private.h"
 
-#define MAP_LEVEL "10" /* the feature level in the maps of the fake metadata service */
-KVS_STATIC_ASSERT(KVS_FEATURE_FLOOR == 10, "raise MAP_LEVEL");
+#define MAP_LEVEL "11" /* the feature level in the maps of the fake metadata service */
+KVS_STATIC_ASSERT(KVS_FEATURE_FLOOR == 11, "raise MAP_LEVEL");
 
 enum { BTREE, LZ4, WAL, STORAGE, PLUGIN_COUNT };
 

@@ -18,7 +18,7 @@ static int setup(void **state)
     int rc = metadata_setup(state);
     struct metadata_world *w = *state;
 
-    w->rules = KVS_LEVEL_INDEX_CHECKS;
+    w->rules = KVS_FEATURE_FLOOR;
     metadata_nodes(w, 3);
     return rc | metadata_run(w,
                              "{\"op\":\"table.create\",\"seed\":\"1\",\"body\":{\"name\":\"t\","

@@ -6,7 +6,7 @@
 # A rollback runs the job that was rendered with its target, long ago, so the job compares the revisions when it runs.
 # The variables NEW_* describe the target, and OLD_* the revision in effect: see "kvs.revision" in _hooks.tpl.
 PATIENCE_S=45
-FLOOR=10 # KVS_FEATURE_FLOOR: the lowest feature level from which a rolling upgrade works
+FLOOR=11 # KVS_FEATURE_FLOOR: the lowest feature level from which a rolling upgrade works
 
 value() { eval "printf '%s\n' \"\${$1:-}\""; }
 

@@ -117,12 +117,6 @@ int plan_read(struct step *s, struct plan *ret)
     ret->page.has_contents = kvs_read_u8(&r);
     ret->page.has_sort_keys = kvs_read_u8(&r);
     ret->page.is_sorted_again = kvs_read_u8(&r);
-    if (r.failed || action >= ACTION_END || s->call->argc < 2) {
-        (void)refuse(s, "ERR this server does not understand the plan of the command. Use the same "
-                        "version of kvs on all servers");
-        return 0;
-    }
-    ret->action = (enum action)action;
     ret->page.has_scores = kvs_read_u8(&r);
     ret->page.is_normalized = kvs_read_u8(&r);
     ret->defers = kvs_read_u8(&r);
@@ -133,5 +127,11 @@ int plan_read(struct step *s, struct plan *ret)
     ret->fetch.top_score = double_take(&r);
     ret->fetch.bound = kvs_read_sized(&r);
     ret->schemas = kvs_read_sized(&r);
+    if (r.failed || action >= ACTION_END || s->call->argc < 2) {
+        (void)refuse(s, "ERR this server does not understand the plan of the command. Use the same "
+                        "version of kvs on all servers");
+        return 0;
+    }
+    ret->action = (enum action)action;
     return 1;
 }

@@ -55,7 +55,6 @@ struct plan {
     struct census census;
     struct kvs_slice stored; /* the schema of the command's index; or empty */
     struct page page;
-    /* The plans of 0.10.0 end before page.has_scores, and the rest is zero then. */
     uint8_t defers; /* a FETCH follows the SEARCH */
     uint8_t attempt;
     struct kvs_slice statistics; /* from MEASURE; without them, nothing is scored */
@@ -147,7 +146,7 @@ static inline int request_has_order(const struct request *r)
  *   sized   the order for page.is_sorted_again
  *   sized   the key for WITHSORTKEYS, or nothing
  *   sized   its contents: sized names and values in turn
- *   double  its score. A server of 0.10.0 ends the body before this
+ *   double  its score
  *   varint  its partition
  *   varint  the length of its position
  *

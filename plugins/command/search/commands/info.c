@@ -4,7 +4,7 @@
  * the index, and never reports one in progress. Clients read some members by their places. */
 #include "commands.h"
 
-/* A result has these in turn. That of a server of 0.10.0 ends after the two counts. */
+/* A result has these in turn. */
 struct figures {
     uint64_t document_count, failure_count;
     /* Of the document that was last left out. Without a time, that with the last position. */

@@ -379,15 +379,12 @@ int search_run(struct step *s, struct catalog *catalog)
                       "of the plugin command-search",
                       most);
     }
-    if (r.page.has_scores && !s->call->has_rounds) {
-        return refuse(s, "ERR WITHSCORES works only once all servers are upgraded");
-    }
-    if (s->call->has_rounds && r.query.word_count > 0 && r.page.kept_count > 0 &&
+    if (r.query.word_count > 0 && r.page.kept_count > 0 &&
         (r.page.has_scores || !request_has_order(&r))) {
         plan.action = ACTION_MEASURE;
     }
     plan.stored = found->value;
     plan.page = r.page;
-    plan.defers = s->call->has_rounds && r.page.has_contents && contents_need_document(&r);
+    plan.defers = r.page.has_contents && contents_need_document(&r);
     return plan_write(s, catalog, plan);
 }

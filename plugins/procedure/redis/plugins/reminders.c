@@ -158,7 +158,7 @@ void reminders_upkeep(struct database *db, struct kvs_txn *txn)
          i++) {
         const struct kvs_command_ops *ops = found;
 
-        if (KVS_HAS(ops, reminder) && ops->reminder != NULL && definitions_exist(txn, name)) {
+        if (ops->reminder != NULL && definitions_exist(txn, name)) {
             reminder_start(host, txn, ops->reminder);
         }
     }

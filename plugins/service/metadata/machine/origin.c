@@ -54,3 +54,11 @@ void level_reach(struct meta_state *s, uint32_t level, uint32_t founded)
     }
     s->level = level > s->level ? level : s->level;
 }
+
+int state_doubts_factor(const struct meta_state *s, const struct meta_table *t)
+{
+    if (s->level < KVS_LEVEL_FACTOR_FOLLOWS || state_origin(s) >= KVS_LEVEL_FACTOR_FOLLOWS) {
+        return 0;
+    }
+    return !t->is_factor_meant;
+}

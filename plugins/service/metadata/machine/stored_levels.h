@@ -37,4 +37,11 @@
 /* 0.9.0: maps have the level of the release that founded the cluster. */
 #define KVS_LEVEL_MAPPED_ORIGIN 9u
 
+/* 0.11.0 */
+#define KVS_LEVEL_SAME_DEFAULTS  11u /* no default depends on the cluster's first release */
+#define KVS_LEVEL_OWN_VERSIONS   11u /* a new table begins above the epochs of all others */
+#define KVS_LEVEL_JOB_RESTS      11u /* a canceled job keeps how much it had left to move */
+#define KVS_LEVEL_HEIRS          11u /* a move that is ready keeps the lead among its targets */
+#define KVS_LEVEL_FACTOR_FOLLOWS 11u /* a replication factor that was never chosen keeps growing */
+
 #endif

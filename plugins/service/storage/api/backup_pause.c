@@ -106,11 +106,6 @@ void backup_pause(void *self, struct kvs_request *req)
     if (t == NULL || answer_no_partition(s, req, t, req->args[BACKUP_PARTITION].u)) {
         return;
     }
-    if (t->limits.feature_level < KVS_LEVEL_TRANSACTIONS) { /* its leader may lack this method */
-        kvs_respond(req, 200, "application/json", kvs_slice_str("{}"));
-        kvs_complete(s->host, req);
-        return;
-    }
     if (req->access < KVS_ACCESS_OPERATOR) { /* as an argument, it reaches the leader */
         req->args[PAUSE_YIELD] = (struct kvs_arg){.text = kvs_slice_str("true"), .u = 1};
     }

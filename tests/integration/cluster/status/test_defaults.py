@@ -5,7 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from asking import healthy, reason
-from harness import AT_FLOOR, RAFT, Cluster, Server, SmallCluster, release, until
+from harness import BELOW_FLOOR, RAFT, Cluster, Server, SmallCluster, release, until
 
 NewCluster = Callable[..., Cluster]
 
@@ -58,7 +58,7 @@ def test_factor_follows_unless_it_was_chosen(
 
 
 def test_older_table_needs_its_factor_confirmed(source: Path, build: Path) -> None:
-    with SmallCluster(3, version=release(AT_FLOOR)) as c:
+    with SmallCluster(3, version=release(BELOW_FLOOR)) as c:
         c.create("one", replication_factor=1)  # the headline is "one problem"
         c.source = str(source)
         for s in c.servers:
@@ -75,16 +75,6 @@ def test_older_table_needs_its_factor_confirmed(source: Path, build: Path) -> No
         c.create("newer", replication_factor=1)
         s.kvsctl("tables", "change", "one", "--replication-factor", "1")
         healthy(s)
-
-
-def test_backup_before_the_upgrade_does_not_wait(build: Path, tmp_path: Path) -> None:
-    with SmallCluster(1, version=release(AT_FLOOR)) as c:
-        (s,) = c.servers
-        c.create("older")
-        await_level(s, 10)
-        s.build = str(build)  # for kvsctl
-        said = s.kvsctl("backup", tmp_path / "backup", "-v", text=True).stderr
-        assert "/backup?" in said and "/backup/pause" not in said
 
 
 def test_replica_waits_for_a_server_with_room(cluster: NewCluster) -> None:

@@ -236,7 +236,7 @@ static void drop_begin(struct metadata *self, struct kvs_request *req, const str
     const struct meta_state *s = &self->view->state;
     struct drop *d;
 
-    if (s->level < KVS_LEVEL_TRANSACTIONS || state_is_set_back(s)) { /* R23: it cannot be closed */
+    if (state_is_set_back(s)) { /* R23: it cannot be closed */
         drop_propose(self, req, t, 0);
         return;
     }

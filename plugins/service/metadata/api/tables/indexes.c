@@ -53,8 +53,7 @@ int indexes_check(struct kvs_request *req, const struct meta_spec *spec,
 /* Redis commands are never refused, so their values cannot be made to fit. */
 int indexes_are_checked(const struct metadata *self, const struct meta_table *t)
 {
-    return self->view->state.level >= KVS_LEVEL_INDEX_CHECKS &&
-           redis_name_of(self, t) == NAME_ORDINARY;
+    return redis_name_of(self, t) == NAME_ORDINARY;
 }
 
 static uint64_t number_of(const json_t *o, const char *name)
