@@ -7,6 +7,7 @@
 #include "api/lean.h"
 #include "following.h"
 #include "kvs/levels.h"
+#include "params.h"
 #include "reach/reach.h"
 
 /* ---- render.c -------------------------------------------------------------------------------- */
@@ -192,7 +193,6 @@ void inquiry_add_place(struct inquiry *q, uint64_t partition, uint64_t of);
 void inquiry_run(struct inquiry *q, void (*then)(void *arg, const struct table *t), void *arg);
 /* Answers a retry whose first attempt went to another table. */
 void answer_replaced(struct storage *s, struct kvs_request *req, struct kvs_slice name);
-enum { FIND_TABLE, FIND_NAMING, FIND_PARTITION, FIND_OF, FIND_MAP_VERSION };
 void answers_find(void *self, struct kvs_request *req);
 
 /* ---- transactions/ --------------------------------------------------------------------------- */
@@ -270,7 +270,6 @@ kvs_handler_fn items_put, items_patch, items_get, items_delete, items_list, item
 kvs_handler_fn items_share, backup_pause, backup_begin, backup_page, backup_stop, tables_restore;
 kvs_handler_fn partitions_log, partitions_kept;
 int changes_is_stream(const struct kvs_request *req); /* also for items_live */
-enum { INQUIRE_TRANSPORT, INQUIRE_OTHERS };
 kvs_handler_fn storage_inquire, storage_databases;
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare, storage_places, storage_table;
 kvs_handler_fn large_keys_layouts, large_keys_describe, large_keys_load, large_keys_check,
@@ -278,184 +277,13 @@ kvs_handler_fn large_keys_layouts, large_keys_describe, large_keys_load, large_k
 
 #define STORAGE_METHOD_COUNT 43u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
-extern const struct kvs_schema STORAGE_SCHEMAS[];
-
-/* Indexes of parameters in methods.c. */
-enum {
-    PUT_TABLE,
-    PUT_KEY,
-    PUT_PARTITION_KEY,
-    PUT_TTL,
-    PUT_ACKS,
-    PUT_IF_MATCH,
-    PUT_IF_NONE_MATCH,
-    PUT_INDEX,
-    PUT_IDEMPOTENCY_KEY,
-    PUT_CONTENT_TYPE,
-    PUT_MAP_VERSION,
-    PUT_REAL_KEY,
-    PUT_WHERE,
-    PUT_UPSERT,
-    PUT_RESTORE
-};
-/* The choices of `format` and `order`; those of `read` are READ_COMMITTED and so on. */
-enum item_format { FORMAT_RAW, FORMAT_ENVELOPE };
-enum query_order { ORDER_ASCENDING, ORDER_DESCENDING };
+extern const struct kvs_schema STORAGE_SCHEMAS[]; /* in schemas.c */
 
 /* Which versions a read sees, by its parameter `read`. */
 static inline uint32_t versions_read(const struct kvs_request *req, uint32_t arg)
 {
     return kvs_arg_at(req, arg)->u == READ_UNCOMMITTED ? READ_UNCOMMITTED : READ_COMMITTED;
 }
-
-enum {
-    GET_TABLE,
-    GET_KEY,
-    GET_PARTITION_KEY,
-    GET_READ,
-    GET_MAX_LAG,
-    GET_FORMAT,
-    GET_IF_NONE_MATCH,
-    GET_MAP_VERSION,
-    GET_IF_MATCH,
-    GET_WAIT,
-    GET_REAL_KEY,
-    GET_SELECT
-};
-enum {
-    DEL_TABLE,
-    DEL_KEY,
-    DEL_PARTITION_KEY,
-    DEL_ACKS,
-    DEL_IF_MATCH,
-    DEL_IDEMPOTENCY_KEY,
-    DEL_MAP_VERSION,
-    DEL_REAL_KEY,
-    DEL_WHERE,
-    /* A patch has all those, too. */
-    PATCH_TTL,
-    PATCH_SELECT,
-    PATCH_UPSERT
-};
-enum { LIST_TABLE, LIST_PREFIX, LIST_START, LIST_END, LIST_PAGE };
-enum {
-    QUERY_TABLE,
-    QUERY_INDEX,
-    QUERY_EQ,
-    QUERY_IN,
-    QUERY_FROM,
-    QUERY_TO,
-    QUERY_PREFIX,
-    QUERY_PAGE
-};
-/* These follow from LIST_PAGE or QUERY_PAGE on. */
-enum {
-    PAGE_ORDER,
-    PAGE_PARTITION_KEY,
-    PAGE_EXACT,
-    PAGE_WHERE,
-    PAGE_SELECT,
-    PAGE_VALUES,
-    PAGE_COUNT,
-    PAGE_STATS,
-    PAGE_GROUP_BY,
-    PAGE_LIMIT,
-    PAGE_MAX_BYTES,
-    PAGE_MAX_EXAMINED,
-    PAGE_CURSOR,
-    PAGE_BEFORE,
-    PAGE_READ,
-    PAGE_ACCEPT,
-    PAGE_MAP_VERSION
-};
-#define EXAMINED_MAX 100000u
-enum {
-    BATCH_TABLE,
-    BATCH_ATOMIC,
-    BATCH_ACKS,
-    BATCH_MAX_BYTES,
-    BATCH_IDEMPOTENCY_KEY,
-    BATCH_MAP_VERSION,
-    BATCH_ACCEPT,
-    BATCH_RESTORE /* must be last */
-};
-enum {
-    TRANSACTION_MAX_BYTES,
-    TRANSACTION_MAP_VERSION,
-    TRANSACTION_POSITIONS,
-    /* A consistent read has only those above. */
-    TRANSACTION_ACKS,
-    TRANSACTION_IDEMPOTENCY_KEY,
-    TRANSACTION_RESERVATION,
-    TRANSACTION_RESERVE,
-    TRANSACTION_IF_BUSY
-};
-enum {
-    CHANGES_TABLE,
-    CHANGES_AFTER,
-    CHANGES_WAIT,
-    CHANGES_PARTITION_KEY,
-    CHANGES_PARTITIONS,
-    CHANGES_VALUES,
-    CHANGES_MAX_BYTES,
-    CHANGES_MAP_VERSION,
-    CHANGES_ACCEPT,
-    CHANGES_LAST_EVENT_ID,
-    CHANGES_OF,
-    /* A live query has those above, and then its own. */
-    CHANGES_PREFIX,
-    CHANGES_CLOCK
-};
-enum {
-    LIVE_INDEX = CHANGES_PREFIX, /* see SCOPE_INDEX */
-    LIVE_EQ,
-    LIVE_IN,
-    LIVE_FROM,
-    LIVE_TO,
-    LIVE_PREFIX,
-    LIVE_START,
-    LIVE_END,
-    LIVE_WHERE,
-    LIVE_SELECT
-};
-enum {
-    CALL_TABLE,
-    CALL_PROCEDURE,
-    CALL_PARTITION_KEY,
-    CALL_MAP_VERSION,
-    CALL_PARTITION,
-    CALL_OF,
-    CALL_ACKS,
-    CALL_IDEMPOTENCY_KEY,
-    CALL_WAIT = CALL_ACKS
-};
-enum { LOG_TABLE, LOG_PARTITION, LOG_NODE, LOG_FROM, LOG_VALUES, LOG_MAP_VERSION };
-enum { KEPT_TABLE, KEPT_PARTITION, KEPT_NODE, KEPT_CURSOR, KEPT_MAP_VERSION };
-enum { STATUS_TABLE, STATUS_DIGEST };
-enum { BACKUP_TABLE, BACKUP_PARTITION, BACKUP_MAP_VERSION, BACKUP_CURSOR };
-enum {
-    BACKUP_AT = BACKUP_CURSOR,
-    BACKUP_DIGEST,
-    BACKUP_YIELD,
-    BACKUP_OF,
-    BACKUP_ID,
-    BACKUP_PREFIX,
-    BACKUP_EXACT,
-    BACKUP_PAUSE,
-    BACKUP_RESTORE
-};
-enum { PAUSE_YIELD = BACKUP_CURSOR };
-enum { KEYS_TABLE, KEYS_MAP_VERSION, KEYS_PARTITION_KEY, REPAIR_KEY, REPAIR_PARTITION, REPAIR_OF };
-enum { CHECK_PARTITION = KEYS_PARTITION_KEY, CHECK_OF };
-enum {
-    RESTORE_TABLE,
-    RESTORE_REPLICAS,
-    RESTORE_PARTITIONS,
-    RESTORE_SEED,
-    RESTORE_REPLACE,
-    RESTORE_DRY_RUN,
-    RESTORE_SOURCE
-};
 
 /* changes/log.c. Sends a request to the replica on the server with this id. */
 void route_replica(struct route *r, const struct table *t, uint32_t partition, struct kvs_slice id);

@@ -22,9 +22,6 @@ struct scope {
     struct kvs_slice owner; /* the partition key that items must have; ptr is NULL for any */
 };
 
-/* The parameters that select entries of an index follow each other in this order. */
-enum { SCOPE_INDEX, SCOPE_EQ, SCOPE_IN, SCOPE_FROM, SCOPE_TO, SCOPE_PREFIX, SCOPE_PARAM_COUNT };
-
 /* A cursor must keep its hash in later releases, so new parameters count only if they are given. */
 static inline uint64_t query_mix(uint64_t hash, struct kvs_slice s)
 {
@@ -34,7 +31,7 @@ static inline uint64_t query_mix(uint64_t hash, struct kvs_slice s)
 /* The keys with this prefix from `start` up to, but without `end`. Each may be missing. */
 void scope_of_keys(struct scope *scope, struct kvs_arena *arena, struct kvs_slice prefix,
                    struct kvs_slice start, struct kvs_slice end);
-/* Reads the parameters from req->args[first] on. It mixes all but the first `eq`, `from` and `to`
+/* Reads the SCOPE_RUN that begins at `first`. It mixes all but the first `eq`, `from` and `to`
  * into *hash. Returns 0 after it has refused the request. */
 int scope_of_index(struct scope *scope, struct storage *s, struct kvs_request *req,
                    const struct table *t, uint32_t first, uint64_t *hash);

@@ -13,8 +13,6 @@
 #include "api/api.h"
 #include "times.h"
 
-enum { ARG_PARENTS };
-
 static const struct kvs_mem_tag sizes_memory = {"storage.sizes"};
 
 struct links {
@@ -134,7 +132,7 @@ static void tour_run(struct kvs_task *task)
     struct storage *s = tour->svc;
     const struct map *m = s->loops[tour->loop].map;
     const struct table *asked =
-        m == NULL ? NULL : map_table_by_id(m, (uint32_t)tour->req->args[ARG_PARENTS].u);
+        m == NULL ? NULL : map_table_by_id(m, (uint32_t)tour->req->args[SIZES_PARENTS].u);
 
     tour->links.version = timing_at_most(tour->links.version, m == NULL ? 0 : m->version);
     for (uint32_t k = 0; m != NULL && k < m->table_count; k++) {

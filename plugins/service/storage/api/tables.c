@@ -34,7 +34,7 @@ void storage_places(void *self, struct kvs_request *req)
         if (n->active && n->redis[0] != '\0') {
             kvs_buf_sized(&b, kvs_slice_str(n->id));
             kvs_buf_sized(&b, kvs_slice_str(n->redis));
-            roles_put(&b, map_table_by_name(m, kvs_arg(req, 0)), (int)i);
+            roles_put(&b, map_table_by_name(m, kvs_arg(req, PLACES_TABLE)), (int)i);
         }
     }
     kvs_respond_buf(req, 200, "application/octet-stream", &b);
@@ -44,14 +44,14 @@ void storage_places(void *self, struct kvs_request *req)
 void storage_databases(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
-    struct kvs_slice prefix = kvs_arg(req, 0);
+    struct kvs_slice prefix = kvs_arg(req, DATABASES_PREFIX);
     struct kvs_buf b;
 
     if (answer_without_map(s, req)) {
         return;
     }
     kvs_buf_init(&b, s->host, &storage_service);
-    for (uint32_t i = 0; i < req->args[1].u; i++) {
+    for (uint32_t i = 0; i < req->args[DATABASES_COUNT].u; i++) {
         char name[KVS_TABLE_NAME_SIZE_MAX + 12];
         const struct table *t;
 
@@ -66,7 +66,7 @@ void storage_databases(void *self, struct kvs_request *req)
 void storage_table(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
-    struct kvs_slice name = kvs_arg(req, 0);
+    struct kvs_slice name = kvs_arg(req, PLACES_TABLE);
     const struct table *t;
 
     if (answer_without_map(s, req)) {

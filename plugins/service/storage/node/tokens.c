@@ -12,8 +12,7 @@
 
 #include "../../token_question.h"
 #include "node/session.h"
-
-enum { ARG_AFTER };
+#include "params.h"
 
 struct tokens {
     struct token_question question;
@@ -116,7 +115,7 @@ static void answer(struct kvs_task *task)
 {
     struct kvs_request *req = KVS_CONTAINER_OF(task, struct kvs_request, task);
     struct storage *s = req->service;
-    char *text = tokens_version_of(s->tokens->known) > req->args[ARG_AFTER].u
+    char *text = tokens_version_of(s->tokens->known) > req->args[TOKENS_AFTER].u
                      ? json_dumps(s->tokens->known, JSON_COMPACT)
                      : NULL;
 

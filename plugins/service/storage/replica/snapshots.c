@@ -17,6 +17,7 @@
 #include <inttypes.h>
 
 #include "answer.h"
+#include "params.h"
 #include "replica/replica.h"
 
 #define SLICE        256u /* items read between requests */
@@ -278,7 +279,7 @@ void storage_snapshot(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
 
-    if (req->args[0].u != 0) {
+    if (req->args[SNAPSHOT_BEGIN].u != 0) {
         (void)atomic_fetch_add_explicit(&s->save_wishes, 1, memory_order_relaxed);
     }
     answer_saves(s, req);

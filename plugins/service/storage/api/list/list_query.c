@@ -9,7 +9,7 @@ struct asking {
     struct storage *s;
     struct kvs_request *req;
     const struct table *t;
-    uint32_t first; /* the index of the first parameter that both methods have; see PAGE_* */
+    uint32_t first; /* the index at which its PAGE_RUN begins */
     struct query q;
 };
 
@@ -228,10 +228,8 @@ static void take_page_and_begin(struct asking *a)
 
 void items_list(void *self, struct kvs_request *req)
 {
-    static const uint32_t HASHED[] = {LIST_PREFIX, LIST_START, LIST_END,
-                                      LIST_PAGE + PAGE_PARTITION_KEY};
-    struct asking a = {self, req, route_table(self, req, LIST_PAGE + PAGE_MAP_VERSION),
-                       .first = LIST_PAGE};
+    static const uint32_t HASHED[] = {LIST_PREFIX, LIST_START, LIST_END, LIST_PARTITION_KEY};
+    struct asking a = {self, req, route_table(self, req, LIST_MAP_VERSION), .first = LIST_ORDER};
     struct query *q = &a.q;
 
     if (a.t == NULL) {
@@ -259,10 +257,8 @@ void items_list(void *self, struct kvs_request *req)
 
 void items_query(void *self, struct kvs_request *req)
 {
-    static const uint32_t HASHED[] = {QUERY_EQ, QUERY_FROM, QUERY_TO,
-                                      QUERY_PAGE + PAGE_PARTITION_KEY};
-    struct asking a = {self, req, route_table(self, req, QUERY_PAGE + PAGE_MAP_VERSION),
-                       .first = QUERY_PAGE};
+    static const uint32_t HASHED[] = {QUERY_EQ, QUERY_FROM, QUERY_TO, QUERY_PARTITION_KEY};
+    struct asking a = {self, req, route_table(self, req, QUERY_MAP_VERSION), .first = QUERY_ORDER};
     struct query *q = &a.q;
 
     if (a.t == NULL) {

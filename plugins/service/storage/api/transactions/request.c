@@ -295,7 +295,8 @@ static void transaction_go(struct batch_request *b)
     c->is_reserved = reservation.ptr != NULL;
     c->keep_ms = (uint32_t)arg_of(req, TRANSACTION_RESERVE).u;
     c->positions = (enum positions)arg_of(req, TRANSACTION_POSITIONS).u;
-    c->fails_if_busy = arg_of(req, TRANSACTION_IF_BUSY).u != 0 && b->ops[0].op.kind == WRITE_CHECK;
+    c->fails_if_busy =
+        arg_of(req, TRANSACTION_IF_BUSY).u == IF_BUSY_FAIL && b->ops[0].op.kind == WRITE_CHECK;
     coordinator_begin(c, t);
 }
 

@@ -239,9 +239,6 @@ struct precedence {
     uint32_t is_held;
 };
 
-/* The values of the header KVS-Positions. */
-enum positions { POSITIONS_NONE, POSITIONS_ITEMS, POSITIONS_LOGS };
-
 struct logs {
     struct kvs_buf text; /* the members of a JSON object */
     uint32_t awaited_count;
