@@ -296,7 +296,10 @@ static void peer_requests_make(struct kvs_slice cluster, uint32_t epoch)
     uint32_t head = 1u | (uint32_t)cluster.len << 8 | 1u << 16;
     struct kvs_writer w = binary_begin("$list_share");
 
-    WORDS(&w, 0x10002, 1, 0, 9, 0, 9999, 0, 1, 0, ~0u, ~0u, ~0u, ~0u, 2, 0, 1);
+    WORDS(&w, 0x10004, 1, 0, 9, 0, 9999, 0, 1, 0, ~0u, ~0u, ~0u, ~0u);
+    WORDS(&w, ~0u, ~0u, ~0u, ~0u, ~0u, ~0u, 0, ~0u, 1, ~0u, ~0u, 0);
+    kvs_write_u16(&w, 0);
+    WORDS(&w, 0, ~0u, 2, 0, 1);
     binary_end("$list_share", &w);
     w = binary_begin("$changes_share");
     WORDS(&w, 0x101, 1, 9999, 0, 0, 0, 1, 0, 0, 0, 0, 0);

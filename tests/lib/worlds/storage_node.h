@@ -271,7 +271,7 @@ static void paged(struct reply *r)
 /* The answer to items.share: no rows. */
 static void shared(struct reply *r)
 {
-    static const char NONE[8] = {3};
+    static const char NONE[8] = {4};
 
     /* Without this flag, b would also wait for a leader in each call. */
     assert_true((r->call->flags & KVS_CALL_FORWARDED) != 0);

@@ -87,7 +87,6 @@ static void test_lists__many_expired_items__passed_in_rounds(void **state)
 
 /* The response of another server to items.share: its index is being built. */
 static const char BUILDING[8] = {4, 0, 1};
-static const char BUILDING_IN_VERSION_2[8] = {2, 0, 1};
 
 static const struct kvs_host *caller;
 
@@ -109,21 +108,30 @@ static int on_call(void *ctx, struct kvs_call *call, struct kvs_error *err)
     return 0;
 }
 
-/* Asks for all items in the index "tag", in version 2, as a server of 0.10.0 does. */
-static const struct kvs_mock_answer *share(struct fuzz_service *f)
+/* Asks for all items of partitions 0 to 2 in the index "tag"; see list_away.c. */
+static const struct kvs_mock_answer *share(struct fuzz_service *f, uint8_t version)
 {
     static const char *const NONE[] = {NULL};
-    char body[68] = {2};
+    char body[160];
+    struct kvs_writer w = kvs_write_begin(body, sizeof body);
+    const uint32_t head[] = {version, 1, 1, 10, 0, 4096, 0, 0, 0};
+    const uint32_t scope[] = {1, UINT32_MAX, 1, UINT32_MAX, UINT32_MAX, 0};
+    const uint32_t tail[] = {0, UINT32_MAX, 3, 0, 1, 2};
 
-    kvs_put_u32(body + 4, 1);
-    kvs_put_u32(body + 8, 1);
-    kvs_put_u64(body + 12, 10);
-    kvs_put_u64(body + 20, 4096);
-    memset(body + 36, 0xff, 16);
-    kvs_put_u32(body + 52, 3);
-    kvs_put_u32(body + 60, 1);
-    kvs_put_u32(body + 64, 2);
-    return fuzz_ask(f, "items.share", NONE, kvs_slice(body, sizeof body),
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(head); i++) {
+        kvs_write_u32(&w, head[i]);
+    }
+    for (size_t i = 0; i < 10; i++) { /* no position, no further limits and no forms */
+        kvs_write_u32(&w, UINT32_MAX);
+    }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(scope); i++) {
+        kvs_write_u32(&w, scope[i]);
+    }
+    kvs_write_u16(&w, 0);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(tail); i++) {
+        kvs_write_u32(&w, tail[i]);
+    }
+    return fuzz_ask(f, "items.share", NONE, kvs_slice(body, kvs_written(&w)),
                     "application/octet-stream");
 }
 
@@ -150,9 +158,10 @@ static void test_query__index_being_built__says_so_at_once(void **state)
     a = fuzz_ask(&f, "items.query", QUERY, kvs_slice("", 0), NULL);
     assert_int_equal(a->status, 503);
     assert_non_null(memmem(a->body.ptr, a->body.len, "index_building", 14));
-    a = share(&f);
+    assert_int_equal(share(&f, 3)->status, 400);
+    a = share(&f, 4);
     assert_int_equal(a->status, 200);
-    assert_memory_equal(a->body.ptr, BUILDING_IN_VERSION_2, sizeof BUILDING_IN_VERSION_2);
+    assert_memory_equal(a->body.ptr, BUILDING, sizeof BUILDING);
     for (uint32_t i = 0; i < 3; i++) {
         while (partition_build_step(f.parts[i]->partition, 100)) {
         }

@@ -74,9 +74,9 @@ static void test_reads__new_leader_lacks_replicas__say_so(void **state)
     world_free(w);
 }
 
-/* If a get of an atomic batch has to be tried again, all of them are. The results of the failed
- * attempt are discarded, so they do not count towards the size of the response. */
-static void test_batch__atomic_gets_come_again__have_the_room_they_had(void **state)
+/* If a get has to be tried again, all of its partition are. The results of the failed attempt are
+ * discarded, so they do not count towards the size of the response. */
+static void test_batch__gets_come_again__have_the_room_they_had(void **state)
 {
     static const char GETS[] = "[{\"op\":\"get\",\"key\":\"large\",\"partition_key\":\"p\"},"
                                "{\"op\":\"get\",\"key\":\"gone\",\"partition_key\":\"p\"}]";
@@ -109,7 +109,9 @@ static void test_batch__atomic_gets_come_again__have_the_room_they_had(void **st
     (void)kvs_mock_run(w->mock, 1000);
     assert_int_equal(
         ask(w, "items.batch", PARAMS("table", "t1", "atomic", "true", "max_bytes", "1500"), GETS),
-        200);
+        503);
+    assert_false(said(w, "too_large"));
+    assert_int_equal(ask(w, "items.batch", PARAMS("table", "t1", "max_bytes", "1500"), GETS), 200);
     assert_int_equal(put, 0);
     assert_true(said(w, "not_committed"));
     assert_false(said(w, "too_large"));
@@ -182,7 +184,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_batch__of_gets_beside_a_write_that_waits__answered),
         cmocka_unit_test(test_reads__new_leader_lacks_replicas__say_so),
-        cmocka_unit_test(test_batch__atomic_gets_come_again__have_the_room_they_had),
+        cmocka_unit_test(test_batch__gets_come_again__have_the_room_they_had),
         cmocka_unit_test(test_list__accept__as_weighed),
         cmocka_unit_test(test_lead__item_expires_before_anything_is_committed__says_so),
     };

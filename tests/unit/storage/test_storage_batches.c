@@ -268,26 +268,15 @@ static void test_batch__many_ask_for_much__memory_is_bounded(void **state)
     world_free(w);
 }
 
-static void test_batch__needs_a_higher_level__says_so(void **state)
+static void test_batch__check_without_atomic__is_malformed(void **state)
 {
-    static const char *const BODIES[] = {
-        "[{\"op\":\"patch\",\"key\":\"k\",\"merge\":{},\"upsert\":true}]",
-        "[{\"op\":\"delete\",\"key\":\"k\",\"where\":\"length(@.a) > 1\"}]"};
     static const char CHECK[] = "[{\"op\":\"check\",\"key\":\"k\",\"if_present\":true}]";
-    const char *const *atomic = PARAMS("table", "t1", "atomic", "true");
     struct world *w = world_new();
 
     (void)state;
     map_set(w, 1, "", BOTH_HERE);
     node_start(w);
     fill(w, "t1", 201);
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(BODIES); i++) {
-        assert_int_equal(ask(w, "items.batch", PARAMS("table", "t1"), BODIES[i]), 200);
-        assert_true(said(w, "\"status\":409") && said(w, "upgrade_unfinished"));
-        assert_int_equal(ask(w, "items.batch", atomic, BODIES[i]), 409);
-        assert_true(said(w, "upgrade_unfinished"));
-    }
-    assert_int_equal(ask(w, "items.batch", atomic, CHECK), 409);
     assert_int_equal(ask(w, "items.batch", PARAMS("table", "t1"), CHECK), 200);
     assert_true(said(w, "\"status\":400"));
     world_free(w);
@@ -296,7 +285,7 @@ static void test_batch__needs_a_higher_level__says_so(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_batch__needs_a_higher_level__says_so),
+        cmocka_unit_test(test_batch__check_without_atomic__is_malformed),
         cmocka_unit_test(test_batch__leader_comes_late__waits_for_it),
         cmocka_unit_test(test_batch__add_that_was_undone__counts_once),
         cmocka_unit_test(test_batch__large__others_have_their_turn),

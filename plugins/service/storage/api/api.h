@@ -78,16 +78,9 @@ void reader_turn_await(struct loop *l, struct reader_turn *t, void (*run)(struct
     "smaller"
 
 /* Returns 0, KVS_EINVAL with *ret_detail in the arena, or KVS_ENOMEM after failing the arena. */
-int forms_check(struct kvs_arena *arena, const struct forms *forms, uint32_t level,
-                const char **ret_detail);
-/* That is the detail, with KVS_ESTATE, if they need a higher feature level. */
-#define NEEDS_UPSERTS                                                                              \
-    "upserts, functions in filters, and operations other than `increment` and those of RFC 6902 "  \
-    "need feature level 11: upgrade the servers that GET /v1/cluster names in "                    \
-    "feature_level_held_by"
-void answer_needs_upserts(struct storage *s, struct kvs_request *req);
-/* Refuses and completes a request whose forms are malformed, or that some servers of the cluster do
- * not know yet. Returns 0 if they are valid, or if there are none. */
+int forms_check(struct kvs_arena *arena, const struct forms *forms, const char **ret_detail);
+/* Refuses and completes a request whose forms are malformed. Returns 0 if they are valid, or if
+ * there are none. */
 int answer_bad_forms(struct storage *s, struct kvs_request *req, const struct forms *forms);
 /* Gives valid forms to an operation, unless there are none. */
 void forms_attach(struct kvs_arena *arena, const struct forms *forms, struct write_op *op);

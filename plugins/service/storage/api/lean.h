@@ -7,8 +7,7 @@
  *
  *   u8 LEAN_MARK, u32 size, the value, {.., "size":N, ..}
  *
- * A row without the mark is only JSON. So rows of servers that do not know the form can be mixed
- * with the others. */
+ * A row that has no value, such as that of a delete, is only JSON. */
 #ifndef STORAGE_LEAN_H
 #define STORAGE_LEAN_H
 

@@ -264,9 +264,6 @@ static void spans_order(struct scope *scope)
 
 static int take_alternatives(struct reading *a, const struct bounds *fixed, struct scope *scope)
 {
-    if (answer_below_level(a->s, a->req, a->t, KVS_LEVEL_RANGES, "`in`")) {
-        return 0;
-    }
     if (fixed->member == member_count(fixed->def)) {
         return malformed(a, "`in` applies to the member after those that eq has fixed, and the "
                             "index has no further one");

@@ -11,7 +11,6 @@
 #include <inttypes.h>
 
 #include "api/batch/batch.h"
-#include "kvs/levels.h"
 #include "transaction.h"
 
 static void on_later(struct kvs_task *task)
@@ -418,9 +417,7 @@ static int check_atomic(struct batch_request *b)
     }
     for (uint32_t i = 0; i < b->count; i++) {
         if (b->ops[i].wrong != NULL) {
-            struct kvs_problem problem = operation_problem(&b->ops[i]);
-
-            kvs_refuse(b->req, problem.status, problem.code,
+            kvs_refuse(b->req, 400, "malformed",
                        "operation %" PRIu32 ": %s. None of this atomic batch took effect", i + 1,
                        b->ops[i].wrong);
             return KVS_EINVAL;
@@ -428,8 +425,8 @@ static int check_atomic(struct batch_request *b)
     }
     if (b->group_count > 1) {
         kvs_refuse(b->req, 409, "conflict",
-                   "until all servers are upgraded, and in a restore, the operations of an atomic "
-                   "batch must belong to one partition: give them the same partition_key");
+                   "in a restore, the operations of an atomic batch must belong to one partition: "
+                   "give them the same partition_key");
         return KVS_EINVAL;
     }
     return 0;
@@ -726,8 +723,7 @@ void items_batch(void *self, struct kvs_request *req)
     b->ndjson = (uint32_t)text_is_media(req->content_type, NDJSON);
     b->is_lean = accepted_form(kvs_arg(req, BATCH_ACCEPT)) == ACCEPTS_LEAN;
     b->atomic = req->args[BATCH_ATOMIC].u != 0;
-    b->is_transaction =
-        b->atomic && !t->limits.is_copy && t->limits.feature_level >= KVS_LEVEL_TRANSACTIONS;
+    b->is_transaction = b->atomic && !t->limits.is_copy;
     b->acks = kvs_arg_given(req, BATCH_ACKS) ? (uint32_t)req->args[BATCH_ACKS].u : t->acks;
     b->max_bytes = req->args[BATCH_MAX_BYTES].u;
     atomic_init(&b->room, (int64_t)b->max_bytes);

@@ -12,8 +12,8 @@
  * A batch may have 10,000 operations. Parsing, writing and rendering are divided into slices, one
  * in each round of the event loop, so that other requests do not wait long.
  *
- * An atomic batch is a transaction, and is only parsed here; see transactions/. Below
- * KVS_LEVEL_TRANSACTIONS, and for a restore, it is one group that is written in one go. */
+ * An atomic batch is a transaction, and is only parsed here; see transactions/. In a restore, and as
+ * the retry of a request that has run that way, it is one group that is written in one go. */
 #ifndef STORAGE_BATCH_H
 #define STORAGE_BATCH_H
 
@@ -41,18 +41,9 @@ struct operation {
     uint32_t begin;         /* S7: the place at which the first slice of its group begins */
     struct group *group;    /* NULL if the operation is invalid */
     const char *wrong;      /* why it is invalid, or NULL */
-    uint32_t is_early;      /* the reason is that it needs a higher feature level */
     struct kvs_slice text;  /* the operation as written in the body */
     struct kvs_slice value; /* what its result announces in the lean form */
 };
-
-/* The problem of an operation that is invalid. */
-static inline struct kvs_problem operation_problem(const struct operation *o)
-{
-    return (struct kvs_problem){.status = o->is_early ? 409 : 400,
-                                .code = o->is_early ? "upgrade_unfinished" : "malformed",
-                                .outcome = KVS_OUTCOME_NOT_APPLIED};
-}
 
 /* A result as received from another server. */
 struct away_result {
@@ -113,7 +104,7 @@ struct batch_request {
     struct batch_loop *loops; /* [loop_count] */
     uint32_t count, group_count, table_id, ndjson, atomic, acks;
     uint32_t is_lean;               /* the response has the lean form, unless it is a transaction */
-    uint32_t is_transaction;        /* it is atomic, and the cluster knows transactions */
+    uint32_t is_transaction;        /* it is atomic, and not part of a restore */
     uint32_t names_tables;          /* its operations do, so it has no table of its own */
     struct named_table *tables;     /* of a transaction; the first operation's is the last */
     uint32_t leaves_room;           /* B3: it fills a copy beside other tables */

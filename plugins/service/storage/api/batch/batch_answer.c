@@ -107,7 +107,8 @@ static void render_result(struct batch_request *b, struct kvs_buf *out, struct o
     const char *detail;
 
     if (g == NULL) {
-        problem = operation_problem(o);
+        problem = (struct kvs_problem){
+            .status = 400, .code = "malformed", .outcome = KVS_OUTCOME_NOT_APPLIED};
         render_problem(out, &b->req->arena, &problem, o->wrong, NONE);
         return;
     }

@@ -99,13 +99,6 @@ static void complain(struct reading *rd, const char *what)
     }
 }
 
-/* The same for an operation that needs a higher feature level. */
-static void complain_of_level(struct reading *rd, const char *what)
-{
-    rd->op->is_early |= rd->op->wrong == NULL;
-    complain(rd, what);
-}
-
 /* ---- members --------------------------------------------------------------------------------- */
 
 static void complain_unknown(struct reading *rd, struct kvs_slice name)
@@ -475,10 +468,8 @@ static void take_patch(struct reading *rd)
 
 static void take_forms(struct reading *rd)
 {
-    uint32_t level = loop_here(rd->b->svc)->map->feature_level;
     struct write_op *w = &rd->op->op;
     const char *detail;
-    int rc;
 
     if (w->kind == WRITE_PATCH || (rd->seen & PATCHES) != 0) {
         take_patch(rd);
@@ -486,19 +477,13 @@ static void take_forms(struct reading *rd)
     if (w->upserts && w->kind != WRITE_PUT && w->kind != WRITE_PATCH) {
         complain(rd, "only a put or a patch takes `upsert`");
     }
-    if (w->upserts && level < KVS_LEVEL_UPSERTS) {
-        complain_of_level(rd, NEEDS_UPSERTS);
-    }
     if (rd->forms.select.ptr != NULL && w->kind != WRITE_GET && w->kind != WRITE_PATCH) {
         complain(rd, "only a get or a patch takes `select`");
     }
     if (rd->op->wrong != NULL) {
         return;
     }
-    rc = forms_check(&rd->b->req->arena, &rd->forms, level, &detail);
-    if (rc == KVS_ESTATE) {
-        complain_of_level(rd, detail);
-    } else if (rc != 0) {
+    if (forms_check(&rd->b->req->arena, &rd->forms, &detail) != 0) {
         complain(rd, detail);
     } else {
         forms_attach(&rd->b->req->arena, &rd->forms, w);
@@ -544,10 +529,7 @@ static void check_check(struct reading *rd)
 {
     const struct write_op *w = &rd->op->op;
 
-    if (!rd->b->is_transaction && rd->b->atomic && !rd->t->limits.is_copy) {
-        complain_of_level(rd, "a check needs feature level 11: upgrade the servers that GET "
-                              "/v1/cluster names in feature_level_held_by");
-    } else if (!rd->b->is_transaction) {
+    if (!rd->b->is_transaction) {
         complain(rd, "a check needs a transaction or an atomic batch");
     } else if ((rd->seen & (CONTENTS | EXPIRY)) != 0) {
         complain(rd, "a check changes nothing, so it takes no value, indexes or time to live");

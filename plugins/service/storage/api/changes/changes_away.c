@@ -25,11 +25,11 @@
 #define VERSION      1u
 #define VALUES       1u
 #define COPIES       2u
-#define LEAN         4u  /* the lines may have the lean form; servers of 0.10.0 ignore this flag */
-#define SCOPED       8u  /* it is live, or for one partition key */
-#define PLACES       16u /* see feed.is_placing; servers of 0.10.0 ignore this flag */
-#define TRACED       32u /* B9: the lines include traces */
-#define VERSION_SIZE 12u /* epoch and offset */
+#define LEAN         4u     /* the lines may have the lean form */
+#define SCOPED       8u     /* it is live, or for one partition key */
+#define PLACES       16u    /* see feed.is_placing */
+#define TRACED       32u    /* B9: the lines include traces */
+#define VERSION_SIZE 12u    /* epoch and offset */
 #define ANSWER_MS    10000u /* how long a response may take, in addition to the time to wait */
 
 struct feed_call {
@@ -291,7 +291,7 @@ static void take_scope(struct feed *f, struct kvs_reader *in, uint32_t flags)
     f->is_live = kvs_read_u8(in) == 1;
     f->forms.where = slice_take(in);
     f->forms.select = slice_take(in);
-    if (!in->failed && forms_check(&f->req->arena, &f->forms, UINT32_MAX, &detail) != 0) {
+    if (!in->failed && forms_check(&f->req->arena, &f->forms, &detail) != 0) {
         kvs_read_fail(in);
     }
 }

@@ -47,9 +47,6 @@ static int take_owner(struct feed *f, const struct table *t)
 {
     uint32_t partition = table_partition(t, f->scope.owner);
 
-    if (answer_below_level(f->svc, f->req, t, KVS_LEVEL_RANGES, "following a partition key")) {
-        return 1;
-    }
     if (kvs_arg_given(f->req, CHANGES_PARTITIONS)) {
         answer_malformed(f->svc, f->req, "give either `partition_key` or `partitions`");
         return 1;
@@ -269,7 +266,7 @@ void items_live(void *self, struct kvs_request *req)
     const struct table *t = route_table(s, req, CHANGES_MAP_VERSION);
     struct feed *f;
 
-    if (t == NULL || answer_below_level(s, req, t, KVS_LEVEL_RANGES, "a live query")) {
+    if (t == NULL) {
         return;
     }
     if (live_misfit(req) != NULL) {

@@ -111,9 +111,9 @@ static int answer_failure(struct list *l)
         answer_undecided(l->svc, req);
         return 1;
     }
-    if (l->away_version != 0 && (gone || building)) {
+    if (l->is_for_peer && (gone || building)) {
         shares_free(l);
-        share_refuse(l->svc, req, l->away_version, gone ? SHARE_GONE : SHARE_BUILDING);
+        share_refuse(l->svc, req, gone ? SHARE_GONE : SHARE_BUILDING);
         return 1;
     }
     if (gone) {
@@ -155,7 +155,7 @@ static void answer_list(struct gather *g)
     }
     if (page.rows.failed) {
         kvs_no_memory(l->req);
-    } else if (l->away_version != 0) {
+    } else if (l->is_for_peer) {
         share_respond(l, &page);
     } else {
         page_respond(l, &page);

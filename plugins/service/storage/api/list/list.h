@@ -47,13 +47,11 @@ struct query {
     uint64_t now_ms, hash;
     struct amount page; /* the limits of a page */
     struct scope scope;
-    struct kvs_slice prefix, start, end; /* of a list, for servers of 0.10.0 */
-    uint32_t descending;                 /* the order in which it is read */
-    uint32_t is_backward;                /* `before`: the response has the opposite order */
-    struct kvs_slice cursor;             /* as it was given */
-    struct kvs_slice after;              /* its position, without the head of a span; or missing */
+    uint32_t descending;     /* the order in which it is read */
+    uint32_t is_backward;    /* `before`: the response has the opposite order */
+    struct kvs_slice cursor; /* as it was given */
+    struct kvs_slice after;  /* its position, without the head of a span; or missing */
     uint32_t includes_after;
-    uint32_t has_spans;  /* all servers understand version 4 of items.share */
     struct forms forms;  /* in a count, rows have only what it selects, as plain JSON */
     struct stats *stats; /* D9, on the server that responds; or NULL */
     /* If not 0, it is counted by ranks; see struct range_count. */
@@ -147,8 +145,8 @@ struct list {
     struct amount counted;           /* the rows that a count has forgotten */
     _Atomic uint64_t reserved_bytes; /* by all shares */
     _Atomic uint32_t lacks_memory;   /* one of them has found no room */
-    uint32_t away_version;   /* of items.share, if another server has requested the rows; or 0 */
-    struct share *shares;    /* [share_count] */
+    uint32_t is_for_peer;            /* another server has requested the rows, with items.share */
+    struct share *shares;            /* [share_count] */
     struct share **of_loops; /* [loop_count]; NULL for a loop that has no partition to read */
 };
 
@@ -186,7 +184,7 @@ static inline size_t share_width(const struct share *sh)
 
 static inline int list_forgets(const struct list *l)
 {
-    return l->q.counts && l->away_version == 0;
+    return l->q.counts && !l->is_for_peer;
 }
 
 /* The position after which the share continues; ptr is NULL at the beginning of the range. */
@@ -255,7 +253,6 @@ void share_ask(struct share *sh);
 void share_respond(struct list *l, const struct page *page);
 enum share_status { SHARE_OK = 0, SHARE_BUILDING = 1, SHARE_GONE = 2, SHARE_NOT_LEADER = 3 };
 /* Completes items.share without rows. */
-void share_refuse(struct storage *s, struct kvs_request *req, uint32_t version,
-                  enum share_status status);
+void share_refuse(struct storage *s, struct kvs_request *req, enum share_status status);
 
 #endif

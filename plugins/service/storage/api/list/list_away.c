@@ -1,45 +1,36 @@
 /* SPDX-License-Identifier: MIT
  *
  * Reads the partitions of a list that other servers lead, with their method items.share; see
- * list.h. Requests have version 4, or 3 until all servers are upgraded. Servers of 0.10.0 also send
- * version 2, so that is read.
+ * list.h.
  *
  *   request                                  response
- *   u8   version                             u8   version, as in the request
+ *   u8   version, 4                          u8   version, 4
  *   u8   1: descending                       u8   1: there are more rows
- *   u8   1: with values                      u8   0: ok, 1: index is being built, 2: no such table,
- *   u8   1: read uncommitted                      3: not the leader
- *   u32  table, u32 secondary index          u8   0
- *   u64  items, u64 bytes, u64 now (ms)      u32  number of rows
- *   4 x  u32 length (~0: absent), bytes:     per row  u32 length of its position, u32 of its JSON;
- *        prefix, low, high, after                     from version 3 also u32 cost, u8 kind
- *   from version 3 on:                       positions one after another, then JSON
+ *   u8   1: with values                      u8   enum share_status
+ *   u8   the choice of `read`                u8   0
+ *   u32  table, u32 secondary index          u32  number of rows
+ *   u64  items, u64 bytes, u64 now (ms)      per row  u32 length of its position, u32 of its JSON,
+ *   3 slices that are ignored                         u32 cost, u8 kind
+ *   slice: after                             positions one after another, then JSON
  *   u64  entries, u64 cost
- *   2 x  u32 length, bytes: where, select
- *   in version 4, where it replaces prefix, low and high:
- *   the scope (scope.c), u8 includes_after, u8 is_backward, u32 portion, u32 length, bytes: through
- *   in all:
+ *   2 slices: where, select
+ *   the scope (scope.c), u8 includes_after, u8 is_backward, u32 portion, slice: through
  *   u32  number of partitions, u32 each
  *
- * A limit of ~0 means that there is none. Without a limit for the items, they are only counted.
- * With the argument LEAN_ARG, rows may have the lean form (lean.h). Servers of 0.10.0 ignore it. */
+ * A slice is a u32 length (~0: absent) and the bytes. A limit of ~0 means that there is none.
+ * Without a limit for the items, they are only counted. With the argument LEAN_ARG, rows have the
+ * lean form (lean.h). */
 #include <stdio.h>
 
 #include "api/list/list.h"
 
-#define VERSION_PLAIN 2u
-#define VERSION_FORMS 3u
-#define VERSION_SPANS 4u
+#define VERSION       4u
+#define IGNORED_COUNT 3u /* of the slices in a request */
 #define ANSWER_SIZE   8u
-#define ROW_SIZE_MIN  8u
+#define ROW_SIZE_MIN  13u
 #define LEAN_ARG      "lean"
 
 /* ---- asking another server ------------------------------------------------------------------- */
-
-static uint8_t version_of(const struct query *q)
-{
-    return q->has_spans ? VERSION_SPANS : VERSION_FORMS;
-}
 
 /* Whether the row counts towards a limit of the query, so that asking again must come to an end. */
 static int row_is_valid(const struct query *q, const struct row *row)
@@ -89,7 +80,7 @@ static int take_answer(struct share *sh, struct kvs_slice reply)
     uint8_t status = (uint8_t)kvs_read_u16(&in);
     uint32_t count = kvs_read_u32(&in);
 
-    if (in.failed || version != version_of(&sh->list->q)) {
+    if (in.failed || version != VERSION) {
         return KVS_EPEER;
     }
     sh->more = more;
@@ -139,9 +130,8 @@ static void put_question(const struct share *sh, struct kvs_buf *b)
 {
     const struct list *l = sh->list;
     const struct query *q = &l->q;
-    int has_bounds = !q->has_spans && q->scope.secondary_id != 0;
 
-    kvs_buf_u8(b, version_of(q));
+    kvs_buf_u8(b, VERSION);
     kvs_buf_u8(b, (uint8_t)q->descending);
     kvs_buf_u8(b, (uint8_t)q->with_value);
     kvs_buf_u8(b, (uint8_t)(q->is_from_any ? READ_ANY : q->read));
@@ -150,21 +140,19 @@ static void put_question(const struct share *sh, struct kvs_buf *b)
     kvs_buf_u64(b, sh->quota.of[MEASURE_ITEMS]);
     kvs_buf_u64(b, sh->quota.of[MEASURE_BYTES]);
     kvs_buf_u64(b, q->now_ms);
-    slice_put(b, q->prefix);
-    slice_put(b, has_bounds ? q->scope.spans[0].low : q->start);
-    slice_put(b, has_bounds ? q->scope.spans[0].high : q->end);
+    for (uint32_t i = 0; i < IGNORED_COUNT; i++) {
+        slice_put(b, kvs_slice(NULL, 0));
+    }
     slice_put(b, share_after(sh));
     kvs_buf_u64(b, sh->quota.of[MEASURE_ENTRIES]);
     kvs_buf_u64(b, sh->quota.of[MEASURE_COST]);
     slice_put(b, q->forms.where);
     slice_put(b, q->forms.select);
-    if (q->has_spans) {
-        scope_put(b, &q->scope);
-        kvs_buf_u8(b, (uint8_t)share_includes_after(sh));
-        kvs_buf_u8(b, (uint8_t)q->is_backward);
-        kvs_buf_u32(b, q->portion);
-        slice_put(b, q->through);
-    }
+    scope_put(b, &q->scope);
+    kvs_buf_u8(b, (uint8_t)share_includes_after(sh));
+    kvs_buf_u8(b, (uint8_t)q->is_backward);
+    kvs_buf_u32(b, q->portion);
+    slice_put(b, q->through);
     kvs_buf_u32(b, sh->partition_count);
     for (uint32_t i = 0; i < l->partition_count; i++) {
         if (l->owners[i] == sh->owner) {
@@ -207,17 +195,15 @@ void share_respond(struct list *l, const struct page *page)
     struct kvs_buf b;
 
     kvs_buf_init(&b, l->svc->host, &list_memory);
-    kvs_buf_u8(&b, (uint8_t)l->away_version);
+    kvs_buf_u8(&b, VERSION);
     kvs_buf_u8(&b, (uint8_t)page->more);
     kvs_buf_u16(&b, SHARE_OK);
     kvs_buf_u32(&b, count);
     for (uint32_t i = 0; i < count; i++) {
         kvs_buf_u32(&b, rows[i].row->position_len);
         kvs_buf_u32(&b, rows[i].row->json_len);
-        if (l->away_version >= VERSION_FORMS) {
-            kvs_buf_u32(&b, rows[i].row->cost);
-            kvs_buf_u8(&b, (uint8_t)rows[i].row->kind);
-        }
+        kvs_buf_u32(&b, rows[i].row->cost);
+        kvs_buf_u8(&b, (uint8_t)rows[i].row->kind);
     }
     for (uint32_t i = 0; i < count; i++) {
         kvs_buf_append(&b, row_position(rows[i].share, rows[i].row).ptr, rows[i].row->position_len);
@@ -229,12 +215,11 @@ void share_respond(struct list *l, const struct page *page)
     kvs_respond_buf(l->req, 200, "application/octet-stream", &b);
 }
 
-void share_refuse(struct storage *s, struct kvs_request *req, uint32_t version,
-                  enum share_status status)
+void share_refuse(struct storage *s, struct kvs_request *req, enum share_status status)
 {
     struct kvs_writer w = kvs_write_begin(kvs_arena_xcalloc(&req->arena, ANSWER_SIZE), ANSWER_SIZE);
 
-    kvs_write_u8(&w, (uint8_t)version);
+    kvs_write_u8(&w, VERSION);
     kvs_write_u8(&w, 0);
     kvs_write_u8(&w, (uint8_t)status);
     kvs_respond(req, 200, "application/octet-stream", kvs_slice(w.begin, ANSWER_SIZE));
@@ -249,11 +234,7 @@ static int is_within(uint64_t limit, uint64_t most)
 static int query_is_valid(const struct query *q)
 {
     const uint64_t *page = q->page.of;
-    size_t key_max = q->scope.secondary_id == 0 ? KVS_KEY_SIZE_MAX : KVS_INDEX_MAP_KEY_MAX;
 
-    if (q->prefix.len > key_max || q->start.len > key_max || q->end.len > key_max) {
-        return 0;
-    }
     if (q->after.len > KVS_INDEX_MAP_KEY_MAX || q->through.len > KVS_INDEX_MAP_KEY_MAX) {
         return 0;
     }
@@ -267,24 +248,12 @@ static int query_is_valid(const struct query *q)
     return q->counts || is_within(page[MEASURE_ITEMS], KVS_LIST_LIMIT_MAX);
 }
 
-/* Before version 4, the bounds are keys for a list, and positions for an index query. */
-static void scope_derive(struct query *q, struct kvs_arena *arena)
-{
-    if (q->scope.secondary_id == 0) {
-        scope_of_keys(&q->scope, arena, q->prefix, q->start, q->end);
-        return;
-    }
-    q->scope.spans = kvs_arena_xcalloc(arena, sizeof *q->scope.spans);
-    q->scope.spans[0] = (struct span){.low = q->start, .high = q->end};
-    q->scope.span_count = 1;
-}
-
-static int read_query(struct kvs_reader *in, struct kvs_arena *arena, uint8_t version,
-                      struct query *q)
+static int read_query(struct kvs_reader *in, struct kvs_arena *arena, struct query *q)
 {
     uint64_t *page = q->page.of, bytes;
+    uint8_t version = kvs_read_u8(in);
 
-    if (!in->failed && (version < VERSION_PLAIN || version > VERSION_SPANS)) {
+    if (!in->failed && version != VERSION) {
         return KVS_EFORMAT;
     }
     q->descending = kvs_read_u8(in) == 1;
@@ -299,33 +268,22 @@ static int read_query(struct kvs_reader *in, struct kvs_arena *arena, uint8_t ve
     page[MEASURE_BYTES] = bytes == 0                     ? 1
                           : bytes < KVS_ANSWER_BYTES_MAX ? bytes
                                                          : KVS_ANSWER_BYTES_MAX;
-    page[MEASURE_ENTRIES] = page[MEASURE_COST] = UNLIMITED;
     q->counts = page[MEASURE_ITEMS] == UNLIMITED;
     q->now_ms = kvs_read_u64(in);
-    q->prefix = slice_take(in);
-    q->start = slice_take(in);
-    q->end = slice_take(in);
+    for (uint32_t i = 0; i < IGNORED_COUNT; i++) {
+        (void)slice_take(in);
+    }
     q->after = slice_take(in);
-    if (version >= VERSION_FORMS) {
-        page[MEASURE_ENTRIES] = kvs_read_u64(in);
-        page[MEASURE_COST] = kvs_read_u64(in);
-        q->forms.where = slice_take(in);
-        q->forms.select = slice_take(in);
-    }
-    if (version == VERSION_SPANS) {
-        scope_take(in, arena, &q->scope);
-        q->includes_after = kvs_read_u8(in) == 1;
-        q->is_backward = kvs_read_u8(in) == 1;
-        q->portion = kvs_read_u32(in);
-        q->through = slice_take(in);
-    }
-    if (in->failed || !query_is_valid(q)) {
-        return KVS_EINVAL;
-    }
-    if (version < VERSION_SPANS) {
-        scope_derive(q, arena);
-    }
-    return 0;
+    page[MEASURE_ENTRIES] = kvs_read_u64(in);
+    page[MEASURE_COST] = kvs_read_u64(in);
+    q->forms.where = slice_take(in);
+    q->forms.select = slice_take(in);
+    scope_take(in, arena, &q->scope);
+    q->includes_after = kvs_read_u8(in) == 1;
+    q->is_backward = kvs_read_u8(in) == 1;
+    q->portion = kvs_read_u32(in);
+    q->through = slice_take(in);
+    return in->failed || !query_is_valid(q) ? KVS_EINVAL : 0;
 }
 
 /* Reads the numbers of the partitions, which follow the query. */
@@ -347,16 +305,15 @@ void items_share(void *self, struct kvs_request *req)
     struct storage *s = self;
     const struct loop *loop = loop_here(s);
     struct kvs_reader in = kvs_read_begin(req->body);
-    uint8_t version = kvs_read_u8(&in);
     struct query q = {0};
     const struct table *t;
     const char *detail;
     struct list *l;
-    int rc = read_query(&in, &req->arena, version, &q);
+    int rc = read_query(&in, &req->arena, &q);
 
     if (rc == 0) {
-        rc = forms_check(&req->arena, &q.forms, UINT32_MAX,
-                         &detail); /* a failure of the arena replaces the response */
+        /* A failure of the arena replaces the response. */
+        rc = forms_check(&req->arena, &q.forms, &detail);
     }
     if (rc != 0) {
         peer_refuse(s, req, rc, "items.share");
@@ -365,7 +322,7 @@ void items_share(void *self, struct kvs_request *req)
     t = loop->map == NULL ? NULL : map_table_by_id(loop->map, q.table_id);
     if (t == NULL || naming_differs(req, t)) {
         /* One of the two maps is too old, so the other server should try again. */
-        share_refuse(s, req, version, SHARE_NOT_LEADER);
+        share_refuse(s, req, SHARE_NOT_LEADER);
         return;
     }
     q.is_lean = req->param != NULL && req->param(req, LEAN_ARG, 0).ptr != NULL;
@@ -377,6 +334,6 @@ void items_share(void *self, struct kvs_request *req)
         peer_refuse(s, req, KVS_EINVAL, "items.share");
         return;
     }
-    l->away_version = version;
+    l->is_for_peer = 1;
     list_begin(l, t);
 }

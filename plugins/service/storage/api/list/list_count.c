@@ -12,7 +12,7 @@ void ranks_choose(struct query *q, uint32_t partition_count)
     int is_plain = q->scope.owner.ptr == NULL && q->scope.spans[0].head_size == 0 &&
                    !q->descending && !q->is_backward;
 
-    if (q->counts && q->has_spans && is_plain && !forms_are_given(&q->forms)) {
+    if (q->counts && is_plain && !forms_are_given(&q->forms)) {
         q->portion = (uint32_t)(q->page.of[MEASURE_ENTRIES] / partition_count);
     }
 }
@@ -69,7 +69,7 @@ void ranks_merge(struct list *l, struct page *ret)
             cut = cut_earlier(cut, row_position(sh, row));
         }
     }
-    if (l->away_version != 0 || (is_ranked && count <= q->page.of[MEASURE_ENTRIES])) {
+    if (l->is_for_peer || (is_ranked && count <= q->page.of[MEASURE_ENTRIES])) {
         ret->amount.of[MEASURE_ITEMS] = ret->amount.of[MEASURE_ENTRIES] = count;
         return;
     }

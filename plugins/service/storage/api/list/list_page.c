@@ -92,7 +92,7 @@ static void page_add(const struct list *l, struct page *page, const struct share
 {
     if (l->q.stats != NULL && row->kind == ROW_MATCH) {
         page->is_unsummed = !stats_add(l->q.stats, row_json(sh, row), &page->detail);
-    } else if (l->away_version != 0 || row->json_len > 0) {
+    } else if (l->is_for_peer || row->json_len > 0) {
         kvs_buf_append(&page->rows, &(struct page_row){sh, row}, sizeof(struct page_row));
     }
     amount_add(&page->amount, row);
@@ -180,7 +180,9 @@ static void put_items(const struct list *l, const struct page *page, struct kvs_
     for (size_t i = 0; i < count; i++) {
         struct kvs_slice json = row_json(rows[i].share, rows[i].row);
 
-        (void)lean_value_take(&json); /* see put_values */
+        if (l->q.is_lean) {
+            (void)lean_value_take(&json); /* see put_values */
+        }
         kvs_buf_append_str(b, i > 0 && !l->q.ndjson ? "," : "");
         kvs_buf_append(b, json.ptr, json.len);
         kvs_buf_append_str(b, l->q.ndjson ? "\n" : "");
@@ -225,8 +227,7 @@ static struct ends ends_make(struct list *l, const struct page *page)
                        .table_id = q->first_id,
                        .secondary_id = q->scope.secondary_id,
                        .position = page->last};
-    const char *near =
-        q->has_spans && q->cursor.ptr != NULL ? kvs_arena_xstrdup(arena, q->cursor) : NULL;
+    const char *near = q->cursor.ptr != NULL ? kvs_arena_xstrdup(arena, q->cursor) : NULL;
     const char *far = NULL;
 
     if (page->more) {

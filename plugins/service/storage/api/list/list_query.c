@@ -44,9 +44,6 @@ static int take_stats(struct asking *a)
     if (!q->counts) {
         return malformed(a, "stats and group_by need count=true");
     }
-    if (answer_below_level(a->s, a->req, a->t, KVS_LEVEL_RANGES, "a count with statistics")) {
-        return 0;
-    }
     q->stats = stats_parse(&a->req->arena, of, by, &detail);
     if (q->stats == NULL) {
         answer_unreadable(a->s, a->req, detail != NULL ? KVS_EINVAL : KVS_ENOMEM, detail);
@@ -139,9 +136,6 @@ static int take_cursor(struct asking *a)
         return malformed(
             a, "give either `cursor` for the next page, or `before` for the previous one");
     }
-    if (q->is_backward && answer_below_level(a->s, a->req, a->t, KVS_LEVEL_RANGES, "`before`")) {
-        return 0;
-    }
     rc = cursor_read(a->s, &a->req->arena, q->cursor, &c);
     if (rc != 0) {
         answer_unreadable(
@@ -208,7 +202,6 @@ static void take_page_and_begin(struct asking *a)
     struct query *q = &a->q;
 
     q->table_id = a->t->id;
-    q->has_spans = a->t->limits.feature_level >= KVS_LEVEL_RANGES;
     q->read = versions_read(a->req, a->first + PAGE_READ);
     q->is_from_any = page_arg(a, PAGE_READ)->u == READ_ANY;
     q->ndjson = accepted_form(page_arg(a, PAGE_ACCEPT)->text) == ACCEPTS_NDJSON;
@@ -245,11 +238,8 @@ void items_list(void *self, struct kvs_request *req)
     for (size_t i = 0; i < KVS_ARRAY_COUNT(HASHED); i++) {
         q->hash = query_mix(q->hash, kvs_arg(req, HASHED[i]));
     }
-    q->prefix = kvs_arg(req, LIST_PREFIX);
-    q->start = kvs_slice_cmp(kvs_arg(req, LIST_START), q->prefix) < 0 ? q->prefix
-                                                                      : kvs_arg(req, LIST_START);
-    q->end = kvs_arg(req, LIST_END);
-    scope_of_keys(&q->scope, &req->arena, q->prefix, q->start, q->end);
+    scope_of_keys(&q->scope, &req->arena, kvs_arg(req, LIST_PREFIX), kvs_arg(req, LIST_START),
+                  kvs_arg(req, LIST_END));
     take_page_and_begin(&a);
 }
 

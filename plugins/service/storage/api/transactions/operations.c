@@ -81,7 +81,7 @@ static int is_sound(const struct write_op *op, const struct forms *forms, struct
            op->key.len <= KVS_KEY_SIZE_MAX && partition_key.len > 0 &&
            partition_key.len <= KVS_KEY_SIZE_MAX && content_type_ok(op->content_type) &&
            (op->value.ptr != NULL || (op->kind != WRITE_PUT && op->kind != WRITE_PATCH)) &&
-           forms_check(arena, forms, UINT32_MAX, &detail) == 0;
+           forms_check(arena, forms, &detail) == 0;
 }
 
 static void operation_take(struct kvs_reader *in, struct kvs_arena *arena, struct write_op *op)

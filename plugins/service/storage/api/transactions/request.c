@@ -4,7 +4,6 @@
  * transaction_of_batch. */
 #include "api/transactions/transactions.h"
 #include "kvs/hashing.h"
-#include "kvs/levels.h"
 
 #define TRANSACTION_SEED 2u /* of its hash; those of batches are 0 and 1 */
 
@@ -61,8 +60,7 @@ static int answer_tables(struct batch_request *b)
     for (const struct named_table *n = b->tables; n != NULL; n = n->next) {
         const struct table *t = route_table_named(b->svc, b->req, n->name, TRANSACTION_MAP_VERSION);
 
-        if (t == NULL ||
-            answer_below_level(b->svc, b->req, t, KVS_LEVEL_TRANSACTIONS, "a transaction")) {
+        if (t == NULL) {
             return 1;
         }
         if (t->naming != n->naming) {
