@@ -97,6 +97,11 @@ static void test_former__deletes_touches_and_puts__mean_the_key(void **state)
     }
 }
 
+static uint64_t hash_at(const void *arg)
+{
+    return *(const uint64_t *)arg;
+}
+
 static void test_former__answers__have_no_expiry_and_a_hash_of_their_own(void **state)
 {
     static const char ANSWER[] = {WRITE_CREATED, 1, 5, WRITE_REPLACED, 1, 6};
@@ -115,7 +120,8 @@ static void test_former__answers__have_no_expiry_and_a_hash_of_their_own(void **
         struct write_op ops[2] = {op_put("a", "1"), op_put("b", "2")};
         struct request r = {.wb = {.idempotency_key = kvs_slice_str("id"),
                                    .idempotency_hash = 8,
-                                   .former_hash = 7}};
+                                   .former_hash = hash_at,
+                                   .former_arg = &(uint64_t){7}}};
 
         assert_int_equal(world_submit(&w, &r, ops, 2, 0, 2), 0);
         assert_true(r.fired == 1 && r.rc == 0 && r.wb.replayed == 1);
@@ -124,7 +130,8 @@ static void test_former__answers__have_no_expiry_and_a_hash_of_their_own(void **
         request_fini(&r);
         r = (struct request){.wb = {.idempotency_key = kvs_slice_str("id"),
                                     .idempotency_hash = 7,
-                                    .former_hash = 8}};
+                                    .former_hash = hash_at,
+                                    .former_arg = &(uint64_t){8}}};
         assert_int_equal(world_submit(&w, &r, ops, 2, 0, 2), KVS_EREUSED);
         request_fini(&r);
         again(&w, 1);

@@ -116,7 +116,7 @@ static inline struct kvs_slice placing_key(const struct write_op *op)
 
 /* Journals of format 1 contain this hash for each idempotency key. It recognizes repeats of those
  * requests. For a single write, the caller adds the content type to the hash. */
-uint64_t former_hash(const struct kvs_request *req);
+uint64_t former_hash(const void *request);
 
 /* ---- wait.c ---------------------------------------------------------------------------------- */
 

@@ -338,7 +338,10 @@ struct write_batch {
     /* Hash of the whole request. If the key was used with another hash, the write fails with
      * KVS_EREUSED. */
     uint64_t idempotency_hash;
-    uint64_t former_hash; /* the hash that journal format 1 used */
+    /* Computes the hash that journal format 1 had instead. It is called only for a response of that
+     * format. NULL if there were no such requests then. */
+    uint64_t (*former_hash)(const void *arg);
+    const void *former_arg;
     /* S7: the operations of the request in the same root, in order: an odd byte for each add, and
      * an even one for the others. `ops` are some of them, each at its `place`. If it is empty, they
      * are all. The response is remembered for the places from `begin` to `end`, which is out. */

@@ -367,7 +367,8 @@ struct write_batch batch_claim(const struct batch_request *b, struct kvs_slice k
                                 .claim = 1,
                                 .idempotency_key = key,
                                 .idempotency_hash = b->hash,
-                                .former_hash = b->former_hash,
+                                .former_hash = b->names_tables ? NULL : former_hash,
+                                .former_arg = b->req,
                                 .arena = &b->req->arena,
                                 .cb = cb};
 }
@@ -451,7 +452,6 @@ static void identify(struct batch_request *b)
     if (key.ptr == NULL) {
         return;
     }
-    b->former_hash = former_hash(b->req);
     if (b->req->forwarded && b->req->param != NULL) {
         whole = b->req->param(b->req, BATCH_HASH_ARG, 0);
     }

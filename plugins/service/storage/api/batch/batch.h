@@ -110,9 +110,8 @@ struct batch_request {
     uint32_t leaves_room;           /* B3: it fills a copy beside other tables */
     enum verdict verdict;           /* of admit_together, for the groups on this server */
     uint64_t max_value_bytes, hash; /* hash: hash of all operations */
-    uint64_t former_hash;
-    uint64_t max_bytes;              /* maximum size of the response */
-    _Atomic int64_t room;            /* bytes of max_bytes left for the values of gets */
+    uint64_t max_bytes;             /* maximum size of the response */
+    _Atomic int64_t room;           /* bytes of max_bytes left for the values of gets */
     _Atomic uint64_t reserved_bytes; /* the sum of the reservations of its loops */
     struct write_batch claim;        /* claims the idempotency key before the groups are sent */
     struct kvs_task claim_task;

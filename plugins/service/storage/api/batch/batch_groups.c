@@ -119,7 +119,8 @@ static void group_init(struct group *g, struct batch_request *b, const struct ta
     if (b->roots != NULL) {
         g->wb.idempotency_key = kvs_arg(b->req, BATCH_IDEMPOTENCY_KEY);
         g->wb.idempotency_hash = b->hash;
-        g->wb.former_hash = b->former_hash;
+        g->wb.former_hash = former_hash;
+        g->wb.former_arg = b->req;
         g->wb.root = b->roots[table_root(t, g->partition)];
         g->wb.begin = g->place = first->begin;
     }
