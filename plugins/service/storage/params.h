@@ -159,7 +159,7 @@ PARAM_INDEXES(GET_PARAMS);
     X(P##_REAL_KEY, REAL_KEY_PARAM)                                                                \
     X(P##_WHERE, CONDITION_PARAM)
 
-#define DELETE_PARAMS(X) CHANGE_RUN(X, DEL)
+#define DELETE_PARAMS(X) CHANGE_RUN(X, DELETE)
 PARAM_INDEXES(DELETE_PARAMS);
 
 #define PATCH_PARAMS(X)                                                                            \
@@ -174,7 +174,6 @@ PARAM_INDEXES(DELETE_PARAMS);
                               .help = "true: a missing item counts as {} for `where` and for the " \
                                       "patch, which then creates it"))
 PARAM_INDEXES(PATCH_PARAMS);
-PARAMS_ALIGNED(PATCH_TABLE, DEL_TABLE);
 
 /* ---- lists and queries ----------------------------------------------------------------------- */
 

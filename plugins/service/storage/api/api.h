@@ -82,8 +82,9 @@ int forms_check(struct kvs_arena *arena, const struct forms *forms, const char *
 /* Refuses and completes a request whose forms are malformed. Returns 0 if they are valid, or if
  * there are none. */
 int answer_bad_forms(struct storage *s, struct kvs_request *req, const struct forms *forms);
-/* Gives valid forms to an operation, unless there are none. */
-void forms_attach(struct kvs_arena *arena, const struct forms *forms, struct write_op *op);
+/* Like forms_check, and then gives them to an operation, unless there are none. */
+int forms_attach(struct kvs_arena *arena, const struct forms *forms, struct write_op *op,
+                 const char **ret_detail);
 
 /* ---- admit.c --------------------------------------------------------------------------------- */
 
@@ -108,15 +109,11 @@ void admit_wake(struct loop *l);
 
 /* ---- items.c --------------------------------------------------------------------------------- */
 
-/* What decides the partition of an item. */
-static inline struct kvs_slice placing_key(const struct write_op *op)
-{
-    return op->partition_key.ptr != NULL ? op->partition_key : op->key;
-}
-
-/* Journals of format 1 contain this hash for each idempotency key. It recognizes repeats of those
- * requests. For a single write, the caller adds the content type to the hash. */
-uint64_t former_hash(const void *request);
+/* Moves `real_key` to the place of the key, so that idempotency keys and other servers see the same
+ * request as with the key in the path. Returns 0 if the request was refused. */
+int take_real_key(struct storage *s, struct kvs_request *req, uint32_t key, uint32_t real_key);
+/* Adds the header KVS-Expires-At, unless the time is 0. */
+void answer_expiry(struct kvs_request *req, uint64_t expires_at_ms);
 
 /* ---- wait.c ---------------------------------------------------------------------------------- */
 
@@ -182,7 +179,8 @@ struct inquiry *inquiry_new(struct storage *s, struct kvs_request *req, const st
 /* The request writes the item with this partition key, or else this key; or to this partition. */
 void inquiry_add_key(struct inquiry *q, struct kvs_slice key);
 void inquiry_add_place(struct inquiry *q, uint64_t partition, uint64_t of);
-/* Calls `then` with the table as it is by then, unless the request is answered or started again. */
+/* Calls `then` with the table as it is by then, which has the same partitions, unless the request
+ * is answered or started again. */
 void inquiry_run(struct inquiry *q, void (*then)(void *arg, const struct table *t), void *arg);
 /* Answers a retry whose first attempt went to another table. */
 void answer_replaced(struct storage *s, struct kvs_request *req, struct kvs_slice name);

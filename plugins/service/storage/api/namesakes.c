@@ -25,7 +25,7 @@ struct inquiry {
     struct kvs_slice key, name;
     struct namesake *namesakes;
     uint64_t naming;
-    uint32_t is_known;
+    uint32_t table_id, is_known;
     const char *silent; /* the name of a table that has not answered; or NULL */
     void (*then)(void *arg, const struct table *t);
     void *arg;
@@ -57,7 +57,8 @@ struct inquiry *inquiry_new(struct storage *s, struct kvs_request *req, const st
         return NULL;
     }
     q = kvs_arena_xcalloc(&req->arena, sizeof *q);
-    *q = (struct inquiry){.gather.svc = s, .req = req, .key = key, .naming = t->naming};
+    *q = (struct inquiry){
+        .gather.svc = s, .req = req, .key = key, .naming = t->naming, .table_id = t->id};
     q->name = kvs_slice_str(kvs_arena_xstrdup(&req->arena, kvs_slice_str(t->name)));
     for (uint32_t i = 0; i < m->table_count; i++) {
         const struct table *other = m->tables[i];
@@ -98,6 +99,8 @@ static void conclude(struct gather *g)
         answer_replaced(g->svc, req, q->name);
     } else if (t == NULL || t->naming != q->naming) {
         answer_no_leader(g->svc, req, RENAMED);
+    } else if (t->id != q->table_id) {
+        answer_no_leader(g->svc, req, "the table was split");
     } else if (q->silent != NULL) {
         answer_no_leader(g->svc, req,
                          kvs_arena_xprintf(&req->arena,

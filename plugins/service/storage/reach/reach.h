@@ -25,7 +25,7 @@
  *     '---------------------> PARKED <-'  route_again, route_wait; from FIRST also route_table
  *
  * In FIRST and AGAIN the request is in its handler, or the handler asks several partitions
- * (gather.c). */
+ * (gather.c). A batch also does that in AT_PARTITION, after it has claimed its idempotency key. */
 enum route_stage { ROUTE_FIRST, ROUTE_AGAIN, ROUTE_AT_PARTITION, ROUTE_FORWARDED, ROUTE_PARKED };
 
 /* The route of a request to the loop of its partition. Allocated in the request's arena. */
@@ -87,11 +87,6 @@ void route_here(struct route *r, const struct table *t, uint32_t partition);
 /* Continues a request that has waited on the loop of its partition; called on that loop. If the
  * partition is no longer there, the request is routed again. */
 void route_resume(struct route *r);
-/* The partition that records which request has used an idempotency key. It depends only on the key,
- * so a repeated request finds the record even if it goes to another partition. */
-uint32_t route_home(const struct table *t, struct kvs_slice idempotency_key);
-/* Whether this key, which may be absent, is recorded there. A serial key is unique without that. */
-int route_claims(struct kvs_slice idempotency_key);
 /* The leader of a partition according to this map: OWNER_HERE, OWNER_NONE, or the index of a server
  * in the map. */
 #define OWNER_HERE (-2)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
-  kvs_pytest(forms test_forms.py LABELS short threads)
+  kvs_pytest(forms test_forms.py test_starts.py LABELS short threads)
   kvs_pytest(turns test_turns.py test_positions.py)
   kvs_pytest(holds test_holds.py ALONE)
 endif()

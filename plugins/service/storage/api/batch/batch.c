@@ -3,8 +3,9 @@
  * Batches: many operations in one request, as a JSON array or as one JSON object per line (NDJSON).
  *
  *   1. Every operation is parsed and validated; an invalid one gets a result and is not executed.
- *   2. Operations are grouped by partition, keeping their order, and each group is sent to its
- *      loop. There the engine writes it in one go, or in slices: one in each round of the loop.
+ *   2. Operations are grouped by partition, keeping their order. After writes/start.c has dealt
+ *      with the idempotency key, each group is sent to its loop. There the engine writes it in one
+ *      go, or in slices: one in each round of the loop.
  *   3. Groups whose partition has no leader are sent again for about a second (route.c).
  *   4. After the last group has finished, the response lists the results in the order of the
  *      request. */
@@ -288,7 +289,7 @@ static struct kvs_task *groups_of(struct gather *g, uint32_t loop)
     return l->groups == NULL ? NULL : &l->task;
 }
 
-static void send_groups(struct batch_request *b)
+void batch_send(struct batch_request *b)
 {
     uint32_t n = b->svc->host->loop_count, count = 0;
     uint64_t size = 0;
@@ -323,114 +324,18 @@ static void send_groups(struct batch_request *b)
     gather_here(&b->gather, groups_of);
 }
 
-static void on_claimed(struct write_batch *wb, int rc)
+/* An atomic batch that does not run as a transaction must be one group. */
+static int answer_scattered(struct batch_request *b)
 {
-    struct batch_request *b = KVS_CONTAINER_OF(wb, struct batch_request, claim);
-    struct kvs_problem problem;
-    const char *detail;
-
-    if (rc == 0) {
-        send_groups(b);
-        return;
-    }
-    if (rc == KVS_ENOTLEADER || rc == KVS_EUNREACHABLE) {
-        if (route_again(b->svc, b->req)) {
-            return;
-        }
-        rc = KVS_EUNREACHABLE;
-    }
-    problem = write_problem(rc, 0, &detail);
-    kvs_problem(b->req, &problem, "%s", detail);
-    kvs_complete(b->svc->host, b->req);
-}
-
-/* Claims the idempotency key. Runs on the loop of the partition that records the key. */
-static void claim_arrives(struct kvs_task *task)
-{
-    struct batch_request *b = KVS_CONTAINER_OF(task, struct batch_request, claim_task);
-    struct partition *p = part_for(b, b->home);
-    int rc;
-
-    if (must_wait(b, b->home, task)) {
-        return;
-    }
-    rc = p == NULL ? part_missing(b->svc, b->first_id) : partition_write(p, &b->claim);
-    if (rc != 0) {
-        on_claimed(&b->claim, rc);
-    }
-}
-
-struct write_batch batch_claim(const struct batch_request *b, struct kvs_slice key,
-                               void (*cb)(struct write_batch *wb, int rc))
-{
-    return (struct write_batch){.acks = 1,
-                                .claim = 1,
-                                .idempotency_key = key,
-                                .idempotency_hash = b->hash,
-                                .former_hash = b->names_tables ? NULL : former_hash,
-                                .former_arg = b->req,
-                                .arena = &b->req->arena,
-                                .cb = cb};
-}
-
-static int only_reads(const struct batch_request *b)
-{
-    uint32_t i = 0;
-
-    while (i < b->group_count && b->groups[i]->wb.reads) {
-        i++;
-    }
-    return i == b->group_count;
-}
-
-/* Sends the groups to their partitions. If this server leads the partition that records the
- * idempotency key, the key is first claimed there. A batch that only reads needs no claim. */
-static void batch_go(struct batch_request *b, const struct table *t)
-{
-    const struct kvs_host *host = b->svc->host;
-    const struct map *m = loop_here(b->svc)->map;
-    struct kvs_slice key = kvs_arg(b->req, BATCH_IDEMPOTENCY_KEY);
-    uint32_t loop;
-
-    b->home = key.ptr == NULL ? 0 : route_home(t, key);
-    if (!route_claims(key) || only_reads(b) || b->req->forwarded ||
-        owner_of(m, t, b->home) != OWNER_HERE ||
-        (b->group_count == 1 && b->groups[0]->partition == b->home)) {
-        send_groups(b);
-        return;
-    }
-    b->claim = batch_claim(b, key, on_claimed);
-    b->claim_task.run = claim_arrives;
-    loop = loop_of(b->svc, b->table_id, b->home);
-    if (loop == host->loop_current(host->ctx)) {
-        claim_arrives(&b->claim_task);
-    } else {
-        kvs_post(host, loop, &b->claim_task);
-    }
-}
-
-/* Refuses an atomic batch if it has an invalid operation, or if its operations belong to several
- * partitions. Returns 0 if it may be executed. */
-static int check_atomic(struct batch_request *b)
-{
-    if (!b->atomic) {
+    if (!b->atomic || b->group_count <= 1) {
         return 0;
     }
-    for (uint32_t i = 0; i < b->count; i++) {
-        if (b->ops[i].wrong != NULL) {
-            kvs_refuse(b->req, 400, "malformed",
-                       "operation %" PRIu32 ": %s. None of this atomic batch took effect", i + 1,
-                       b->ops[i].wrong);
-            return KVS_EINVAL;
-        }
-    }
-    if (b->group_count > 1) {
-        kvs_refuse(b->req, 409, "conflict",
-                   "in a restore, the operations of an atomic batch must belong to one partition: "
-                   "give them the same partition_key");
-        return KVS_EINVAL;
-    }
-    return 0;
+    groups_fini(b);
+    kvs_refuse(b->req, 409, "conflict",
+               "in a restore, the operations of an atomic batch must belong to one partition: give "
+               "them the same partition_key");
+    kvs_complete(b->svc->host, b->req);
+    return 1;
 }
 
 uint64_t batch_hash(const struct batch_request *b, uint64_t seed)
@@ -455,9 +360,9 @@ static void identify(struct batch_request *b)
     if (b->req->forwarded && b->req->param != NULL) {
         whole = b->req->param(b->req, BATCH_HASH_ARG, 0);
     }
-    b->hash = batch_hash(b, b->atomic);
-    if (whole.ptr != NULL && kvs_u64_parse(whole, &b->hash) != 0) {
-        b->hash = 0;
+    b->id = (struct idempotency){key, batch_hash(b, b->atomic), former_hash};
+    if (whole.ptr != NULL && kvs_u64_parse(whole, &b->id.hash) != 0) {
+        b->id.hash = 0;
     }
 }
 
@@ -543,9 +448,7 @@ static void groups_again(struct storage *s, struct kvs_request *req)
             batch_answer(b);
             return;
         }
-        if (check_atomic(b) != 0) {
-            groups_fini(b);
-            kvs_complete(s->host, req);
+        if (answer_scattered(b)) {
             return;
         }
     } else {
@@ -555,7 +458,7 @@ static void groups_again(struct storage *s, struct kvs_request *req)
         b->groups[i]->rc = b->groups[i]->goes ? KVS_ENOTFOUND : b->groups[i]->rc;
     }
     if (t == NULL || !place_groups(b, t)) {
-        send_groups(b);
+        batch_send(b);
     }
 }
 
@@ -581,29 +484,6 @@ void batch_refuse(struct batch_request *b, int rc, const char *detail)
     kvs_complete(b->svc->host, req);
 }
 
-/* Called when all operations have been parsed and sorted by partition. */
-static void begin(struct batch_request *b, const struct table *t)
-{
-    if (check_atomic(b) != 0) {
-        kvs_complete(b->svc->host, b->req);
-        return;
-    }
-    for (uint32_t i = 0; i < b->count; i++) {
-        struct operation *o = &b->ops[i];
-
-        if (o->wrong == NULL && (answer_misplaced(b->svc, b->req, t, &o->op) ||
-                                 answer_not_shared(b->svc, b->req, t, &o->op))) {
-            return;
-        }
-        if (o->group != NULL) {
-            o->group->wb.ops[o->position].spares_part = o->op.spares_part;
-        }
-    }
-    if (!place_groups(b, t)) { /* returns 1 if the whole request was forwarded */
-        batch_go(b, t);
-    }
-}
-
 void batch_begin_plain(struct batch_request *b, const struct table *t)
 {
     int rc;
@@ -612,37 +492,37 @@ void batch_begin_plain(struct batch_request *b, const struct table *t)
         items_batch(b->svc, b->req); /* it was split */
         return;
     }
-    identify(b);
+    for (struct operation *o = b->ops; o < b->ops + b->count; o++) {
+        if (o->wrong == NULL && answer_barred(b->svc, b->req, t, &o->op)) {
+            return;
+        }
+    }
     rc = groups_make(b, t);
     if (rc != 0) {
         batch_refuse(b, rc, "the shape does not match the operations");
-    } else {
-        begin(b, t);
-    }
-}
-
-static void sort_and_begin(void *arg, const struct table *t)
-{
-    batch_begin_plain(arg, t);
-}
-
-/* N4. The server that sends a part of a batch has inquired for all of it. */
-static void inquire(struct batch_request *b, const struct table *t)
-{
-    struct kvs_request *req = b->req;
-    struct inquiry *q = inquiry_new(b->svc, req, t, kvs_arg(req, BATCH_IDEMPOTENCY_KEY));
-
-    if (q == NULL ||
-        (req->forwarded && req->param != NULL && req->param(req, NAMING_ARG, 0).ptr != NULL)) {
-        sort_and_begin(b, t);
         return;
     }
-    for (const struct operation *o = b->ops; o < b->ops + b->count; o++) {
-        if (o->wrong == NULL && o->op.kind != WRITE_GET) {
-            inquiry_add_key(q, placing_key(&o->op));
+    if (answer_scattered(b)) {
+        return;
+    }
+    if (!place_groups(b, t)) { /* returns 1 if the whole request was forwarded */
+        start_batch(b, t);
+    }
+}
+
+/* An atomic batch is refused as a whole if it has an invalid operation. */
+static int answer_invalid(struct batch_request *b)
+{
+    for (uint32_t i = 0; b->atomic && i < b->count; i++) {
+        if (b->ops[i].wrong != NULL) {
+            kvs_refuse(b->req, 400, "malformed",
+                       "operation %" PRIu32 ": %s. None of this atomic batch took effect", i + 1,
+                       b->ops[i].wrong);
+            kvs_complete(b->svc->host, b->req);
+            return 1;
         }
     }
-    inquiry_run(q, sort_and_begin, b);
+    return 0;
 }
 
 /* J14: items.read needs only the role viewer, so nothing but its gets may be executed. */
@@ -673,17 +553,20 @@ static void read_some(struct batch_request *b, const struct table *t)
 
     if (rc == KVS_EBUSY) {
         batch_later(b, read_on);
-    } else if (rc != 0) {
-        batch_refuse(b, rc, detail);
-    } else if (answer_not_a_read(b, t)) {
         return;
-    } else if (!b->is_transaction || b->count == 0) {
-        inquire(b, t);
-    } else if (check_atomic(b) != 0) {
-        kvs_complete(b->svc->host, b->req);
-    } else {
-        identify(b);
+    }
+    if (rc != 0) {
+        batch_refuse(b, rc, detail);
+        return;
+    }
+    if (answer_not_a_read(b, t) || answer_invalid(b)) {
+        return;
+    }
+    identify(b);
+    if (b->is_transaction && b->count > 0) {
         transaction_of_batch(b, t);
+    } else {
+        batch_begin_plain(b, t);
     }
 }
 

@@ -17,7 +17,7 @@
 #ifndef STORAGE_BATCH_H
 #define STORAGE_BATCH_H
 
-#include "api/api.h"
+#include "api/writes/writes.h"
 
 /* The size of a slice. It takes a fraction of a millisecond. */
 #define BATCH_SLICE_COUNT 500u
@@ -103,19 +103,17 @@ struct batch_request {
     uint32_t has_begun;       /* a group was cut, so the request cannot start again elsewhere */
     struct batch_loop *loops; /* [loop_count] */
     uint32_t count, group_count, table_id, ndjson, atomic, acks;
-    uint32_t is_lean;               /* the response has the lean form, unless it is a transaction */
-    uint32_t is_transaction;        /* it is atomic, and not part of a restore */
-    uint32_t names_tables;          /* its operations do, so it has no table of its own */
-    struct named_table *tables;     /* of a transaction; the first operation's is the last */
-    uint32_t leaves_room;           /* B3: it fills a copy beside other tables */
-    enum verdict verdict;           /* of admit_together, for the groups on this server */
-    uint64_t max_value_bytes, hash; /* hash: hash of all operations */
-    uint64_t max_bytes;             /* maximum size of the response */
-    _Atomic int64_t room;           /* bytes of max_bytes left for the values of gets */
+    uint32_t is_lean;           /* the response has the lean form, unless it is a transaction */
+    uint32_t is_transaction;    /* it is atomic, and not part of a restore */
+    uint32_t names_tables;      /* its operations do, so it has no table of its own */
+    struct named_table *tables; /* of a transaction; the first operation's is the last */
+    uint32_t leaves_room;       /* B3: it fills a copy beside other tables */
+    enum verdict verdict;       /* of admit_together, for the groups on this server */
+    uint64_t max_value_bytes;
+    struct idempotency id;           /* its hash is that of all operations */
+    uint64_t max_bytes;              /* maximum size of the response */
+    _Atomic int64_t room;            /* bytes of max_bytes left for the values of gets */
     _Atomic uint64_t reserved_bytes; /* the sum of the reservations of its loops */
-    struct write_batch claim;        /* claims the idempotency key before the groups are sent */
-    struct kvs_task claim_task;
-    uint32_t home;
     struct gather gather;
     void (*go_on)(struct kvs_task *later); /* see batch_later */
     struct kvs_task later;                 /* used by batch_later */
@@ -151,11 +149,10 @@ int batch_read(struct batch_request *b, const struct table *t, const char **ret_
 void batch_refuse(struct batch_request *b, int rc, const char *detail);
 /* Hashes the operations as the client wrote them, so that JSON and NDJSON have the same hash. */
 uint64_t batch_hash(const struct batch_request *b, uint64_t seed);
-/* The write that claims the idempotency key. */
-struct write_batch batch_claim(const struct batch_request *b, struct kvs_slice key,
-                               void (*cb)(struct write_batch *wb, int rc));
 /* Executes a parsed batch in groups. */
 void batch_begin_plain(struct batch_request *b, const struct table *t);
+/* Sends the groups that go in this attempt to their partitions. */
+void batch_send(struct batch_request *b);
 /* transactions/request.c. Executes it as a transaction. */
 void transaction_of_batch(struct batch_request *b, const struct table *t);
 

@@ -137,7 +137,7 @@ void group_send_away(struct group *g)
     const struct kvs_request *req = g->b->req;
     struct kvs_call_arg *args =
         kvs_arena_alloc(&g->arena, (KVS_ARRAY_COUNT(PASSED) + 5) * sizeof *args);
-    const char *hash = kvs_arena_printf(&g->arena, "%" PRIu64, g->b->hash);
+    const char *hash = kvs_arena_printf(&g->arena, "%" PRIu64, g->b->id.hash);
     struct kvs_slice shape = shape_of(g);
     const char *shape_size = kvs_arena_printf(&g->arena, "%zu", shape.len);
 

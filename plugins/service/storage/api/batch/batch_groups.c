@@ -15,8 +15,6 @@
 #define SHAPE_OWN  2 /* it is in the body */
 #define SHAPE_DONE 4 /* the first slice of the group begins after this place */
 
-/* ---- keys ------------------------------------------------------------------------------------ */
-
 /* ---- places ---------------------------------------------------------------------------------- */
 
 int shape_take(struct batch_request *b)
@@ -117,10 +115,7 @@ static void group_init(struct group *g, struct batch_request *b, const struct ta
     g->wb.node_room = &b->svc->gets_room;
     g->wb.reserved_bytes = &b->reserved_bytes;
     if (b->roots != NULL) {
-        g->wb.idempotency_key = kvs_arg(b->req, BATCH_IDEMPOTENCY_KEY);
-        g->wb.idempotency_hash = b->hash;
-        g->wb.former_hash = former_hash;
-        g->wb.former_arg = b->req;
+        idempotency_attach(&b->id, b->req, &g->wb);
         g->wb.root = b->roots[table_root(t, g->partition)];
         g->wb.begin = g->place = first->begin;
     }
@@ -133,9 +128,7 @@ static void group_add(struct group *g, struct operation *o)
     o->position = g->wb.count++;
     g->wb.reads &= o->op.kind == WRITE_GET;
     g->wb.ops[o->position] = o->op;
-    if (o->op.kind == WRITE_PUT || o->op.kind == WRITE_ADD || o->op.kind == WRITE_PATCH) {
-        g->size += o->op.key.len + o->op.value.len;
-    }
+    g->size += operation_size(&o->op);
 }
 
 /* The memory for new groups. It is allocated first, so that sorting cannot fail. */
@@ -269,8 +262,7 @@ int groups_remake(struct batch_request *b, const struct table *t)
 
     for (struct operation *o = b->ops; o < b->ops + b->count; o++) {
         if (is_loose(o)) {
-            o->partition = table_partition(t, o->op.partition_key.ptr != NULL ? o->op.partition_key
-                                                                              : o->op.key);
+            o->partition = table_partition(t, placing_key(&o->op));
         }
     }
     if (sorting_begin(b, t, &s) != 0) {

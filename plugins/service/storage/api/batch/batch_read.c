@@ -74,14 +74,13 @@ static const char *const MEMBERS[] = {"op",
 
 struct reading {
     struct batch_request *b;
-    const struct table *t;
+    const struct table *t; /* of the operation; NULL if it names one that is missing */
     struct kvs_json_reader r;
     struct kvs_json_reader indexes; /* positioned in the member `indexes`, after its brace */
     struct operation *op;
-    struct forms forms; /* of that operation */
+    struct decoded decoded; /* of that operation */
     struct kvs_slice json, table;
-    const char *end;    /* end of the body */
-    uint64_t latest_ms; /* from which deadlines are counted */
+    const char *end; /* end of the body */
     /* seen: a bit for each enum member that was found; capacity: size of b->ops. */
     uint32_t seen, capacity;
     uint32_t no_memory;   /* an operation could not be read because memory ran out */
@@ -161,7 +160,7 @@ static void take_ttl(struct reading *rd, const struct kvs_json_value *v)
                ms > KVS_TTL_MAX_MS) {
         complain(rd, "ttl must be a duration such as 30s, or `none`");
     } else {
-        rd->op->op.expires_at_ms = rd->latest_ms + ms;
+        rd->op->op.expires_at_ms = rd->decoded.latest_ms + ms;
     }
 }
 
@@ -214,7 +213,7 @@ static void take_scalar(struct reading *rd, enum member member, const struct kvs
         break;
     case M_CONTENT_TYPE:
         w->content_type = v->text;
-        if (!is_string || !content_type_ok(v->text)) {
+        if (!is_string) {
             complain(rd, CONTENT_TYPE_RULE);
         }
         break;
@@ -255,7 +254,7 @@ static void take_scalar(struct reading *rd, enum member member, const struct kvs
         break;
     case M_WHERE:
     case M_SELECT:
-        *(member == M_WHERE ? &rd->forms.where : &rd->forms.select) = v->text;
+        *(member == M_WHERE ? &rd->decoded.forms.where : &rd->decoded.forms.select) = v->text;
         if (!is_string) {
             complain(rd, "where and select must be strings");
         }
@@ -341,7 +340,7 @@ static int take_index(struct reading *rd, struct index_value *values, struct kvs
 
 static int looks_into_value(const struct table *t, struct kvs_slice name)
 {
-    for (uint32_t i = 0; i < t->secondary_count; i++) {
+    for (uint32_t i = 0; t != NULL && i < t->secondary_count; i++) {
         if (kvs_slice_eq_str(name, t->secondaries[i].name)) {
             return t->secondaries[i].path[0] != '\0';
         }
@@ -407,7 +406,7 @@ static int take_member(struct reading *rd, struct kvs_slice name)
 
     if (member >= M_JSON) {
         member_note(rd, member);
-        return take_document(rd, member == M_JSON ? &rd->json : &rd->forms.patch);
+        return take_document(rd, member == M_JSON ? &rd->json : &rd->decoded.forms.patch);
     }
     if (kvs_json_read(&rd->r, &v) != 0) {
         return -1;
@@ -427,11 +426,6 @@ static int take_member(struct reading *rd, struct kvs_slice name)
     }
     take_scalar(rd, (enum member)member, &v);
     return kvs_json_skip(&rd->r, &v);
-}
-
-static int key_ok(struct kvs_slice key)
-{
-    return key.len >= 1 && key.len <= KVS_KEY_SIZE_MAX;
 }
 
 static void take_json(struct reading *rd)
@@ -461,15 +455,13 @@ static void take_patch(struct reading *rd)
     } else if ((rd->seen & CONTENTS) != 0) {
         complain(rd, "a patch takes no value, content_type or indexes");
     }
-    rd->forms.patch_format = given == 1u << M_PATCH ? PATCH_OPERATIONS : PATCH_MERGE;
-    w->value = rd->forms.patch;
-    w->sets_expiry = (rd->seen & EXPIRY) != 0;
+    rd->decoded.forms.patch_format = given == 1u << M_PATCH ? PATCH_OPERATIONS : PATCH_MERGE;
+    w->value = rd->decoded.forms.patch;
 }
 
 static void take_forms(struct reading *rd)
 {
-    struct write_op *w = &rd->op->op;
-    const char *detail;
+    const struct write_op *w = &rd->op->op;
 
     if (w->kind == WRITE_PATCH || (rd->seen & PATCHES) != 0) {
         take_patch(rd);
@@ -477,40 +469,22 @@ static void take_forms(struct reading *rd)
     if (w->upserts && w->kind != WRITE_PUT && w->kind != WRITE_PATCH) {
         complain(rd, "only a put or a patch takes `upsert`");
     }
-    if (rd->forms.select.ptr != NULL && w->kind != WRITE_GET && w->kind != WRITE_PATCH) {
+    if (rd->decoded.forms.select.ptr != NULL && w->kind != WRITE_GET && w->kind != WRITE_PATCH) {
         complain(rd, "only a get or a patch takes `select`");
     }
-    if (rd->op->wrong != NULL) {
-        return;
-    }
-    if (forms_check(&rd->b->req->arena, &rd->forms, &detail) != 0) {
-        complain(rd, detail);
-    } else {
-        forms_attach(&rd->b->req->arena, &rd->forms, w);
-    }
 }
 
-static void check_json(struct reading *rd)
-{
-    const char *wrong =
-        rd->json.ptr != NULL ? NULL : json_flaw(rd->b->svc->host, &rd->b->req->arena, &rd->op->op);
-
-    if (wrong != NULL) {
-        complain(rd, wrong);
-    }
-}
-
-/* Finds the table that the operation names. A missing one is reported when all are parsed. */
+/* Finds the table that the operation names, or returns NULL. A missing one is reported when all
+ * operations are parsed. */
 static const struct table *table_find(struct reading *rd)
 {
-    static const struct table MISSING;
     struct batch_request *b = rd->b;
     struct named_table *named = b->tables;
     const struct table *t;
 
     if (rd->table.ptr == NULL) {
         complain(rd, "each operation of a transaction needs `table`");
-        return &MISSING;
+        return NULL;
     }
     t = map_table_by_name(loop_here(b->svc)->map, rd->table);
     while (named != NULL && !kvs_slice_eq(named->name, rd->table)) {
@@ -522,7 +496,7 @@ static const struct table *table_find(struct reading *rd)
         b->tables = named;
     }
     rd->op->table = named;
-    return t == NULL ? &MISSING : t;
+    return t;
 }
 
 static void check_check(struct reading *rd)
@@ -538,13 +512,38 @@ static void check_check(struct reading *rd)
     }
 }
 
+/* Checks that the members of an operation belong to its kind, and to each other. */
+static void check_members(struct reading *rd)
+{
+    const struct write_op *w = &rd->op->op;
+    int has_contents = w->value.ptr != NULL || w->index_count > 0;
+
+    if (w->kind == WRITE_ADD && has_contents) {
+        complain(rd, "an add takes `by`, not a value or indexes");
+    }
+    if (w->kind == WRITE_TOUCH && has_contents) {
+        complain(rd, "a touch takes no value or indexes: it only sets the time to live");
+    }
+    if (w->kind != WRITE_ADD && (rd->seen & 1u << M_BY) != 0) {
+        complain(rd, "only an add takes `by`");
+    }
+    if (w->kind == WRITE_CHECK) {
+        check_check(rd);
+    }
+    if ((rd->seen & EXPIRY) == EXPIRY) {
+        complain(rd, "give either ttl or expires_at, not both");
+    }
+}
+
 /* Completes an operation with everything that depends on several of its members. */
 static void complete(struct reading *rd)
 {
     struct write_op *w = &rd->op->op;
-    const struct table *t = rd->b->names_tables ? table_find(rd) : rd->t;
+    const char *detail;
 
-    rd->t = t;
+    if (rd->b->names_tables) {
+        rd->t = table_find(rd);
+    }
     if (rd->indexes.at != NULL) {
         struct kvs_json_reader behind = rd->r;
 
@@ -555,40 +554,26 @@ static void complete(struct reading *rd)
     if (w->kind != 0 && rd->json.ptr != NULL) {
         take_json(rd);
     }
-    if (w->kind == 0) {
-        complain(rd, "op must be put, patch, delete, get, touch, add or check");
-    } else if (!key_ok(w->key) || (w->partition_key.ptr != NULL && !key_ok(w->partition_key))) {
-        complain(rd, "key and partition_key must be 1 to 1024 bytes long");
-    } else if (w->kind == WRITE_PUT && w->value.ptr == NULL) {
-        complain(rd, "a put needs value, value_base64 or json");
-    } else if (w->kind == WRITE_ADD && (w->value.ptr != NULL || w->index_count > 0)) {
-        complain(rd, "an add takes `by`, not a value or indexes");
-    } else if (w->kind == WRITE_TOUCH && (w->value.ptr != NULL || w->index_count > 0)) {
-        complain(rd, "a touch takes no value or indexes: it only sets the time to live");
-    } else if (w->kind != WRITE_ADD && (rd->seen & 1u << M_BY) != 0) {
-        complain(rd, "only an add takes `by`");
-    } else if (w->kind == WRITE_CHECK) {
-        check_check(rd);
+    detail = operation_flaw(w);
+    if (detail != NULL) {
+        complain(rd, detail);
     }
-    w->number = w->kind == WRITE_ADD && (rd->seen & 1u << M_BY) == 0 ? 1 : w->number;
-    if ((rd->seen & EXPIRY) == EXPIRY) {
-        complain(rd, "give either ttl or expires_at, not both");
-    } else if (w->kind != WRITE_DELETE && !op_only_reads(w) && (rd->seen & EXPIRY) == 0 &&
-               t->ttl_ms != 0) {
-        w->expires_at_ms = rd->latest_ms + t->ttl_ms;
-    } else if (w->kind == WRITE_TOUCH && (rd->seen & EXPIRY) == 0 && t->id != 0) {
-        complain(rd, "a touch needs a ttl, because the table has none: give a duration such as "
-                     "30m, or `none` to remove the expiry time");
-    }
-    /* A restore brings whatever was stored. A value that is too large gets that error instead. */
-    if (!t->limits.is_copy && w->value.len <= t->limits.max_value_bytes) {
-        check_json(rd);
-    }
+    check_members(rd);
     take_forms(rd);
-    if (!rd->b->names_tables && rd->op->wrong == NULL) {
-        rd->op->wrong = hiding_flaw(t, w);
+    if (rd->op->wrong != NULL || rd->t == NULL) {
+        return;
     }
-    rd->op->partition = rd->b->names_tables ? 0 : table_partition(t, placing_key(w));
+    if (w->kind == WRITE_ADD && (rd->seen & 1u << M_BY) == 0) {
+        w->number = 1;
+    }
+    rd->decoded.has_expiry = (rd->seen & EXPIRY) != 0;
+    rd->decoded.is_json = rd->json.ptr != NULL;
+    if (operation_complete(w, &rd->decoded, rd->t, &rd->b->req->arena, &detail) != 0) {
+        complain(rd, detail);
+    }
+    if (!rd->b->names_tables) {
+        rd->op->partition = table_partition(rd->t, placing_key(w));
+    }
 }
 
 /* The rest of the body probably has operations of the same size as those so far. */
@@ -622,7 +607,7 @@ static int operation_new(struct reading *rd)
     rd->op = &b->ops[b->count++];
     memset(rd->op, 0, sizeof *rd->op);
     rd->seen = 0;
-    rd->forms = (struct forms){0};
+    rd->decoded.forms = (struct forms){0};
     rd->json = rd->table = kvs_slice(NULL, 0);
     rd->indexes.at = NULL;
     return 0;
@@ -722,7 +707,8 @@ static int reading_begin(struct batch_request *b)
     if (rd == NULL || b->ops == NULL) {
         return KVS_ENOMEM;
     }
-    *rd = (struct reading){.b = b, .capacity = OPS_FIRST, .latest_ms = kvs_latest_ms(b->svc->host)};
+    *rd = (struct reading){
+        .b = b, .capacity = OPS_FIRST, .decoded.latest_ms = kvs_latest_ms(b->svc->host)};
     kvs_json_begin(&rd->r, b->body, &b->req->arena);
     rd->end = rd->r.end;
     b->reading = rd;

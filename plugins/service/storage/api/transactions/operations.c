@@ -72,22 +72,11 @@ static void indexes_take(struct kvs_reader *in, struct kvs_arena *arena, struct 
     op->index_count = (uint32_t)count;
 }
 
-static int is_sound(const struct write_op *op, const struct forms *forms, struct kvs_arena *arena)
-{
-    const struct kvs_slice partition_key = placing_key(op);
-    const char *detail;
-
-    return op->kind >= WRITE_PUT && op->kind <= WRITE_CHECK && op->key.len > 0 &&
-           op->key.len <= KVS_KEY_SIZE_MAX && partition_key.len > 0 &&
-           partition_key.len <= KVS_KEY_SIZE_MAX && content_type_ok(op->content_type) &&
-           (op->value.ptr != NULL || (op->kind != WRITE_PUT && op->kind != WRITE_PATCH)) &&
-           forms_check(arena, forms, &detail) == 0;
-}
-
 static void operation_take(struct kvs_reader *in, struct kvs_arena *arena, struct write_op *op)
 {
     struct kvs_slice texts[TEXT_COUNT] = {0};
     struct forms forms;
+    const char *detail;
     uint64_t flags;
 
     *op = (struct write_op){.kind = kvs_read_u8(in)};
@@ -113,11 +102,17 @@ static void operation_take(struct kvs_reader *in, struct kvs_arena *arena, struc
     forms = (struct forms){texts[WHERE], op->kind == WRITE_PATCH ? op->value : kvs_slice(NULL, 0),
                            texts[SELECT],
                            (flags & IS_JSON_PATCH) != 0 ? PATCH_OPERATIONS : PATCH_MERGE, 0};
-    if (in->failed || !is_sound(op, &forms, arena)) {
+    if (in->failed || operation_flaw(op) != NULL) {
         kvs_read_fail(in);
         return;
     }
-    forms_attach(arena, &forms, op);
+    if (op->kind == WRITE_PATCH && op->value.ptr == NULL) {
+        kvs_read_fail(in);
+        return;
+    }
+    if (forms_attach(arena, &forms, op, &detail) != 0) {
+        kvs_read_fail(in);
+    }
 }
 
 struct write_op *operations_take(struct kvs_reader *in, uint64_t count, struct kvs_arena *arena)
@@ -140,19 +135,6 @@ struct write_op *operations_take(struct kvs_reader *in, uint64_t count, struct k
 }
 
 /* ---- execution ------------------------------------------------------------------------------- */
-
-uint64_t operations_size(struct partition *p, const struct write_op *ops, uint32_t count)
-{
-    uint64_t size = 0;
-
-    for (const struct write_op *op = ops; op < ops + count; op++) {
-        if (op->kind == WRITE_PUT || op->kind == WRITE_ADD || op->kind == WRITE_PATCH) {
-            size += op->key.len + op->value.len;
-        }
-        size += op->kind == WRITE_PATCH ? partition_present_size(p, op) : 0;
-    }
-    return size;
-}
 
 void execution_init(struct execution *x, struct storage *s, struct write_op *ops, uint32_t count,
                     uint64_t max_bytes, uint32_t has_precedence)

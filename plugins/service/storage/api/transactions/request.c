@@ -150,12 +150,7 @@ static int answer_unfit(struct batch_request *b, int is_dated)
 
     for (struct operation *o = b->ops; o < b->ops + b->count; o++) {
         t = o > b->ops && o->table == o[-1].table ? t : table_of(b, o);
-        if (hiding_flaw(t, &o->op) != NULL) {
-            answer_malformed(b->svc, b->req, hiding_flaw(t, &o->op));
-            return 1;
-        }
-        if (answer_misplaced(b->svc, b->req, t, &o->op) ||
-            answer_not_shared(b->svc, b->req, t, &o->op)) {
+        if (answer_barred(b->svc, b->req, t, &o->op)) {
             return 1;
         }
     }
@@ -171,61 +166,13 @@ static void on_arrival(struct route *r, const struct table *t, struct partition 
     coordinator_run((struct coordinator *)r);
 }
 
-static void on_claimed(struct write_batch *wb, int rc)
-{
-    struct coordinator *c = KVS_CONTAINER_OF(wb, struct coordinator, wb);
-    struct route *r = &c->route;
-    const struct table *t;
-
-    if (rc == 0 && part_here(r->svc, r->table_id, r->partition, &t) == NULL) {
-        rc = KVS_ENOTLEADER;
-    }
-    if (rc != 0) {
-        answer_write_failed(r->svc, r->req, rc, 0);
-        return;
-    }
-    r->run = on_arrival;
-    route_here(r, t, table_partition(t, c->name.home_key));
-}
-
-static void claim_run(struct route *r, const struct table *t, struct partition *p)
-{
-    struct coordinator *c = (struct coordinator *)r;
-    int rc;
-
-    (void)t;
-    c->wb = batch_claim(c->b, c->name.key, on_claimed);
-    rc = partition_write(p, &c->wb);
-    if (rc != 0) {
-        on_claimed(&c->wb, rc);
-    }
-}
-
-/* As for other writes, the key is first claimed where it is recorded, if that is on this server. */
-static void home_reach(void *arg, const struct table *t)
-{
-    struct coordinator *c = arg;
-    const struct map *m = loop_here(c->route.svc)->map;
-    uint32_t home = table_partition(t, c->name.home_key);
-    uint32_t recorder = route_claims(c->name.key) ? route_home(t, c->name.key) : home;
-
-    if (recorder != home && owner_of(m, t, home) == OWNER_HERE &&
-        owner_of(m, t, recorder) == OWNER_HERE) {
-        c->route.run = claim_run;
-        route_here(&c->route, t, recorder);
-    } else {
-        c->route.run = on_arrival;
-        route_partition(&c->route, t, home);
-    }
-}
-
-static struct coordinator *coordinator_new(struct batch_request *b, struct kvs_slice key)
+static struct coordinator *coordinator_new(struct batch_request *b)
 {
     struct coordinator *c = kvs_arena_xcalloc(&b->req->arena, sizeof *c);
 
-    c->route = (struct route){.svc = b->svc, .req = b->req, .is_unnamed = 1};
+    c->route = (struct route){.svc = b->svc, .req = b->req, .is_unnamed = 1, .run = on_arrival};
     c->b = b;
-    c->name = (struct request_name){key, b->hash, placing_key(&b->ops[0].op)};
+    c->name = (struct request_name){b->id.key, b->id.hash, placing_key(&b->ops[0].op)};
     c->is_dated = (uint32_t)is_dated(b);
     c->only_reads = 1;
     for (uint32_t i = 0; i < b->count; i++) {
@@ -237,9 +184,6 @@ static struct coordinator *coordinator_new(struct batch_request *b, struct kvs_s
 /* `t` is the table of the first operation. */
 static void coordinator_begin(struct coordinator *c, const struct table *t)
 {
-    struct storage *s = c->route.svc;
-    struct inquiry *q;
-
     if (answer_unfit(c->b, c->is_dated && !c->only_reads)) {
         return;
     }
@@ -247,15 +191,7 @@ static void coordinator_begin(struct coordinator *c, const struct table *t)
         coordinator_run(c);
         return;
     }
-    q = owner_of(loop_here(s)->map, t, table_partition(t, c->name.home_key)) == OWNER_HERE
-            ? inquiry_new(s, c->route.req, t, c->name.key)
-            : NULL;
-    if (q == NULL) {
-        home_reach(c, t);
-        return;
-    }
-    inquiry_add_key(q, c->name.home_key);
-    inquiry_run(q, home_reach, c);
+    start_routed(&c->route, t, &c->b->id, c->name.home_key);
 }
 
 void transaction_of_batch(struct batch_request *b, const struct table *t)
@@ -266,7 +202,7 @@ void transaction_of_batch(struct batch_request *b, const struct table *t)
     for (uint32_t i = 0; i < b->count; i++) {
         b->ops[i].table = b->tables;
     }
-    coordinator_begin(coordinator_new(b, kvs_arg(b->req, BATCH_IDEMPOTENCY_KEY)), t);
+    coordinator_begin(coordinator_new(b), t);
 }
 
 /* ---- POST /v1/transactions ------------------------------------------------------------------- */
@@ -286,9 +222,11 @@ static void transaction_go(struct batch_request *b)
     struct kvs_arg acks = arg_of(req, TRANSACTION_ACKS);
     struct coordinator *c;
 
-    b->hash = key.ptr == NULL ? 0 : batch_hash(b, TRANSACTION_SEED);
+    if (key.ptr != NULL) {
+        b->id = (struct idempotency){.key = key, .hash = batch_hash(b, TRANSACTION_SEED)};
+    }
     b->acks = acks.text.ptr != NULL ? (uint32_t)acks.u : t->acks;
-    c = coordinator_new(b, key);
+    c = coordinator_new(b);
     c->reservation = reservation.ptr == NULL ? 0 : kvs_hash64(reservation, 0) | 1;
     c->is_reserved = reservation.ptr != NULL;
     c->keep_ms = (uint32_t)arg_of(req, TRANSACTION_RESERVE).u;

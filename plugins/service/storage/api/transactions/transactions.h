@@ -124,8 +124,6 @@ void operation_put(struct kvs_buf *b, const struct write_op *op);
 /* Reads so many. The result is in the arena, and points into the input. Returns NULL if out of
  * memory, or after failing the input. */
 struct write_op *operations_take(struct kvs_reader *in, uint64_t count, struct kvs_arena *arena);
-/* About how much memory they add. */
-uint64_t operations_size(struct partition *p, const struct write_op *ops, uint32_t count);
 void execution_init(struct execution *x, struct storage *s, struct write_op *ops, uint32_t count,
                     uint64_t max_bytes, uint32_t has_precedence);
 /* Frees the results. x->wb may still wait for a commit. */
