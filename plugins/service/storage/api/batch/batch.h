@@ -12,12 +12,12 @@
  * A batch may have 10,000 operations. Parsing, writing and rendering are divided into slices, one
  * in each round of the event loop, so that other requests do not wait long.
  *
- * An atomic batch is a transaction, and is only parsed here; see transactions/. Below
- * KVS_LEVEL_TRANSACTIONS, and for a restore, it is one group that is written in one go. */
+ * An atomic batch is a transaction, and is only parsed here; see transactions/. In a restore, and as
+ * the retry of a request that has run that way, it is one group that is written in one go. */
 #ifndef STORAGE_BATCH_H
 #define STORAGE_BATCH_H
 
-#include "api/api.h"
+#include "api/writes/writes.h"
 
 /* The size of a slice. It takes a fraction of a millisecond. */
 #define BATCH_SLICE_COUNT 500u
@@ -41,18 +41,9 @@ struct operation {
     uint32_t begin;         /* S7: the place at which the first slice of its group begins */
     struct group *group;    /* NULL if the operation is invalid */
     const char *wrong;      /* why it is invalid, or NULL */
-    uint32_t is_early;      /* the reason is that it needs a higher feature level */
     struct kvs_slice text;  /* the operation as written in the body */
     struct kvs_slice value; /* what its result announces in the lean form */
 };
-
-/* The problem of an operation that is invalid. */
-static inline struct kvs_problem operation_problem(const struct operation *o)
-{
-    return (struct kvs_problem){.status = o->is_early ? 409 : 400,
-                                .code = o->is_early ? "upgrade_unfinished" : "malformed",
-                                .outcome = KVS_OUTCOME_NOT_APPLIED};
-}
 
 /* A result as received from another server. */
 struct away_result {
@@ -112,20 +103,17 @@ struct batch_request {
     uint32_t has_begun;       /* a group was cut, so the request cannot start again elsewhere */
     struct batch_loop *loops; /* [loop_count] */
     uint32_t count, group_count, table_id, ndjson, atomic, acks;
-    uint32_t is_lean;               /* the response has the lean form, unless it is a transaction */
-    uint32_t is_transaction;        /* it is atomic, and the cluster knows transactions */
-    uint32_t names_tables;          /* its operations do, so it has no table of its own */
-    struct named_table *tables;     /* of a transaction; the first operation's is the last */
-    uint32_t leaves_room;           /* B3: it fills a copy beside other tables */
-    enum verdict verdict;           /* of admit_together, for the groups on this server */
-    uint64_t max_value_bytes, hash; /* hash: hash of all operations */
-    uint64_t former_hash;
+    uint32_t is_lean;           /* the response has the lean form, unless it is a transaction */
+    uint32_t is_transaction;    /* it is atomic, and not part of a restore */
+    uint32_t names_tables;      /* its operations do, so it has no table of its own */
+    struct named_table *tables; /* of a transaction; the first operation's is the last */
+    uint32_t leaves_room;       /* B3: it fills a copy beside other tables */
+    enum verdict verdict;       /* of admit_together, for the groups on this server */
+    uint64_t max_value_bytes;
+    struct idempotency id;           /* its hash is that of all operations */
     uint64_t max_bytes;              /* maximum size of the response */
     _Atomic int64_t room;            /* bytes of max_bytes left for the values of gets */
     _Atomic uint64_t reserved_bytes; /* the sum of the reservations of its loops */
-    struct write_batch claim;        /* claims the idempotency key before the groups are sent */
-    struct kvs_task claim_task;
-    uint32_t home;
     struct gather gather;
     void (*go_on)(struct kvs_task *later); /* see batch_later */
     struct kvs_task later;                 /* used by batch_later */
@@ -161,11 +149,10 @@ int batch_read(struct batch_request *b, const struct table *t, const char **ret_
 void batch_refuse(struct batch_request *b, int rc, const char *detail);
 /* Hashes the operations as the client wrote them, so that JSON and NDJSON have the same hash. */
 uint64_t batch_hash(const struct batch_request *b, uint64_t seed);
-/* The write that claims the idempotency key. */
-struct write_batch batch_claim(const struct batch_request *b, struct kvs_slice key,
-                               void (*cb)(struct write_batch *wb, int rc));
 /* Executes a parsed batch in groups. */
 void batch_begin_plain(struct batch_request *b, const struct table *t);
+/* Sends the groups that go in this attempt to their partitions. */
+void batch_send(struct batch_request *b);
 /* transactions/request.c. Executes it as a transaction. */
 void transaction_of_batch(struct batch_request *b, const struct table *t);
 

@@ -9,7 +9,7 @@ struct asking {
     struct storage *s;
     struct kvs_request *req;
     const struct table *t;
-    uint32_t first; /* the index of the first parameter that both methods have; see PAGE_* */
+    uint32_t first; /* the index at which its PAGE_RUN begins */
     struct query q;
 };
 
@@ -43,9 +43,6 @@ static int take_stats(struct asking *a)
     }
     if (!q->counts) {
         return malformed(a, "stats and group_by need count=true");
-    }
-    if (answer_below_level(a->s, a->req, a->t, KVS_LEVEL_RANGES, "a count with statistics")) {
-        return 0;
     }
     q->stats = stats_parse(&a->req->arena, of, by, &detail);
     if (q->stats == NULL) {
@@ -139,9 +136,6 @@ static int take_cursor(struct asking *a)
         return malformed(
             a, "give either `cursor` for the next page, or `before` for the previous one");
     }
-    if (q->is_backward && answer_below_level(a->s, a->req, a->t, KVS_LEVEL_RANGES, "`before`")) {
-        return 0;
-    }
     rc = cursor_read(a->s, &a->req->arena, q->cursor, &c);
     if (rc != 0) {
         answer_unreadable(
@@ -208,7 +202,6 @@ static void take_page_and_begin(struct asking *a)
     struct query *q = &a->q;
 
     q->table_id = a->t->id;
-    q->has_spans = a->t->limits.feature_level >= KVS_LEVEL_RANGES;
     q->read = versions_read(a->req, a->first + PAGE_READ);
     q->is_from_any = page_arg(a, PAGE_READ)->u == READ_ANY;
     q->ndjson = accepted_form(page_arg(a, PAGE_ACCEPT)->text) == ACCEPTS_NDJSON;
@@ -228,10 +221,8 @@ static void take_page_and_begin(struct asking *a)
 
 void items_list(void *self, struct kvs_request *req)
 {
-    static const uint32_t HASHED[] = {LIST_PREFIX, LIST_START, LIST_END,
-                                      LIST_PAGE + PAGE_PARTITION_KEY};
-    struct asking a = {self, req, route_table(self, req, LIST_PAGE + PAGE_MAP_VERSION),
-                       .first = LIST_PAGE};
+    static const uint32_t HASHED[] = {LIST_PREFIX, LIST_START, LIST_END, LIST_PARTITION_KEY};
+    struct asking a = {self, req, route_table(self, req, LIST_MAP_VERSION), .first = LIST_ORDER};
     struct query *q = &a.q;
 
     if (a.t == NULL) {
@@ -247,11 +238,8 @@ void items_list(void *self, struct kvs_request *req)
     for (size_t i = 0; i < KVS_ARRAY_COUNT(HASHED); i++) {
         q->hash = query_mix(q->hash, kvs_arg(req, HASHED[i]));
     }
-    q->prefix = kvs_arg(req, LIST_PREFIX);
-    q->start = kvs_slice_cmp(kvs_arg(req, LIST_START), q->prefix) < 0 ? q->prefix
-                                                                      : kvs_arg(req, LIST_START);
-    q->end = kvs_arg(req, LIST_END);
-    scope_of_keys(&q->scope, &req->arena, q->prefix, q->start, q->end);
+    scope_of_keys(&q->scope, &req->arena, kvs_arg(req, LIST_PREFIX), kvs_arg(req, LIST_START),
+                  kvs_arg(req, LIST_END));
     take_page_and_begin(&a);
 }
 
@@ -259,10 +247,8 @@ void items_list(void *self, struct kvs_request *req)
 
 void items_query(void *self, struct kvs_request *req)
 {
-    static const uint32_t HASHED[] = {QUERY_EQ, QUERY_FROM, QUERY_TO,
-                                      QUERY_PAGE + PAGE_PARTITION_KEY};
-    struct asking a = {self, req, route_table(self, req, QUERY_PAGE + PAGE_MAP_VERSION),
-                       .first = QUERY_PAGE};
+    static const uint32_t HASHED[] = {QUERY_EQ, QUERY_FROM, QUERY_TO, QUERY_PARTITION_KEY};
+    struct asking a = {self, req, route_table(self, req, QUERY_MAP_VERSION), .first = QUERY_ORDER};
     struct query *q = &a.q;
 
     if (a.t == NULL) {
