@@ -32,7 +32,7 @@ const struct kvs_layout REDIS_LAYOUT = {.size = sizeof REDIS_LAYOUT,
 
 int is_in_pieces(const struct kvs_item *item)
 {
-    return kvs_slice_eq_str(kvs_slice_str(item->content_type), HEAD_PREFIX "pieces");
+    return kvs_slice_eq_str(kvs_slice_str(item->content_type), PIECES_TYPE);
 }
 
 struct kvs_slice document_of(struct kvs_slice key, struct kvs_slice value)

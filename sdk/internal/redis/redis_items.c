@@ -42,7 +42,7 @@ static const struct head_type *head_type_find(struct kvs_slice content_type)
                                              {HEAD_PREFIX "list", 3, 1},
                                              {HEAD_PREFIX "zset", 0, 2},
                                              {HEAD_PREFIX "stream", STREAM_FIELD_COUNT, 1},
-                                             {HEAD_PREFIX "pieces", 1, 1}};
+                                             {PIECES_TYPE, 1, 1}};
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(TYPES); i++) {
         if (kvs_slice_eq_str(content_type, TYPES[i].content_type)) {

@@ -30,6 +30,7 @@
 #define LONG_KEY_SIZE       35u
 
 #define HEAD_PREFIX           "application/x.redis-" /* then the name of a type */
+#define PIECES_TYPE           HEAD_PREFIX "pieces"   /* the content type of a string in pieces */
 #define HEAD_FORMAT           1u                     /* the first byte of a head */
 #define HEAD_FORMAT_DEADLINES 2u           /* that of a hash in which some fields expire */
 #define HEAD_FORMAT_LONG      3u           /* that of a hash with long values */

@@ -11,7 +11,7 @@ int redis_pieces_open(struct kvs_slice content_type, struct kvs_slice value,
     struct kvs_reader r = kvs_read_begin(value);
     uint8_t form;
 
-    if (!kvs_slice_eq_str(content_type, HEAD_PREFIX "pieces") || kvs_read_u8(&r) != HEAD_FORMAT) {
+    if (!kvs_slice_eq_str(content_type, PIECES_TYPE) || kvs_read_u8(&r) != HEAD_FORMAT) {
         return 0;
     }
     form = kvs_read_u8(&r);

@@ -12,7 +12,9 @@ from world import INDEXES, WORK, Folder, Model, Server, check, now, shortly, wir
 
 def begin(archive, name="t", **settings):
     server = Server(archive, **settings)
-    server.send("POST", "/v1/tables", {"name": name, "partitions": 2, "indexes": INDEXES}, 201)
+    server.send(
+        "POST", "/v1/tables", {"name": name, "partitions": 2, "indexes": INDEXES}, 201
+    )
     server.archived(name)
     return server, Model(server, name)
 
@@ -45,17 +47,34 @@ def the_archive_follows_a_table():
     model.table = "u"
     second = model.change()
     server.archived("u")
-    check(new.restores(archive, "t", first, model.moments[first]), "under the name that it had then")
+    check(
+        new.restores(archive, "t", first, model.moments[first]),
+        "under the name that it had then",
+    )
     check(restore_all(archive) == {"u": model.items}, "all tables are the renamed one")
-    check(restore_all(archive, "--at", first) == {"t": model.moments[first]}, "or the one of that moment")
-    new.ctl("restore", archive.where, "t", "--at", second, status=1, says="cannot be restored")
+    check(
+        restore_all(archive, "--at", first) == {"t": model.moments[first]},
+        "or the one of that moment",
+    )
+    new.ctl(
+        "restore",
+        archive.where,
+        "t",
+        "--at",
+        second,
+        status=1,
+        says="cannot be restored",
+    )
     with outage(server, archive):
         server.ctl("tables", "change", "u", "--partitions", 4)
         model.change()
         server.ctl("tables", "rename", "u", "v")
         model.table = "v"
         last = model.change()
-    shortly("the table has a new backup", lambda: server.range_of("v").get("backup_at", 0) > last)
+    shortly(
+        "the table has a new backup",
+        lambda: server.range_of("v").get("backup_at", 0) > last,
+    )
     server.archived("v")
     server.stop()
     for moment, items in model.moments.items():
@@ -74,8 +93,15 @@ def all_tables_restore_after_a_split_and_many_names():
     last = model.change()
     server.archived("n9")
     server.stop()
-    for options, name, moment in ((), "n9", last), (("--at", last), "n9", last), (("--at", first), "t", first):
-        check(restore_all(archive, *options) == {name: model.moments[moment]}, f"all tables with {options}")
+    for options, name, moment in (
+        ((), "n9", last),
+        (("--at", last), "n9", last),
+        (("--at", first), "t", first),
+    ):
+        check(
+            restore_all(archive, *options) == {name: model.moments[moment]},
+            f"all tables with {options}",
+        )
 
 
 def a_replacement_and_its_undoing():
@@ -86,18 +112,47 @@ def a_replacement_and_its_undoing():
     server.archived("t")
     spoiled = model.change()
     server.ctl("restore", archive.where, "t", "--at", good, status=1, says="--replace")
-    server.ctl("restore", archive.where, "t", "--at", good, "--replace", "--dry-run", "-o", "table", says="of memory")
+    server.ctl(
+        "restore",
+        archive.where,
+        "t",
+        "--at",
+        good,
+        "--replace",
+        "--dry-run",
+        "-o",
+        "table",
+        says="of memory",
+    )
     check(list(server.tables()) == ["t"], "a dry run writes nothing")
     server.send("PATCH", "/v1/tables/t", {"max_items": 5000})
-    said = json.loads(server.ctl("restore", archive.where, "t", "--at", good, "--replace", says="These differ: max_items"))
+    said = json.loads(
+        server.ctl(
+            "restore",
+            archive.where,
+            "t",
+            "--at",
+            good,
+            "--replace",
+            says="These differ: max_items",
+        )
+    )
     check((said["name"], said["kept_as"]) == ("t", "t_replaced"), f"it says {said}")
-    check({name: server.items(name) for name in server.tables()} == {"t": model.moments[good], "t_replaced": model.items}, "the tables")
+    check(
+        {name: server.items(name) for name in server.tables()}
+        == {"t": model.moments[good], "t_replaced": model.items},
+        "the tables",
+    )
     model.items = dict(model.moments[good])
     server.archived("t")
     restored = model.change()
     server.archived("t")
     server.archived("t_replaced")
-    check(restore_all(archive) == {"t": model.items, "t_replaced": model.moments[spoiled]}, "the latest tables")
+    check(
+        restore_all(archive)
+        == {"t": model.items, "t_replaced": model.moments[spoiled]},
+        "the latest tables",
+    )
     server.ctl("tables", "rename", "t_replaced", "t", status=1, says="--keep-as")
     server.ctl("tables", "rename", "t_replaced", "t", "--keep-as", "t_restored")
     model.items = dict(model.moments[spoiled])
@@ -106,8 +161,15 @@ def a_replacement_and_its_undoing():
     server.stop()
     for moment, items in model.moments.items():
         new.restores(archive, "t", moment, items)
-    check(restore_all(archive, "--at", spoiled) == {"t": model.moments[spoiled]}, "the tables before")
-    check(restore_all(archive, "--at", restored) == {"t": model.moments[restored], "t_replaced": model.moments[spoiled]}, "and between")
+    check(
+        restore_all(archive, "--at", spoiled) == {"t": model.moments[spoiled]},
+        "the tables before",
+    )
+    check(
+        restore_all(archive, "--at", restored)
+        == {"t": model.moments[restored], "t_replaced": model.moments[spoiled]},
+        "and between",
+    )
 
 
 def former_series_are_pruned():
@@ -115,7 +177,9 @@ def former_series_are_pruned():
     server, model = begin(archive, keep="1s")
     model.change()
     server.ctl("tables", "rename", "t", "u")
-    shortly("the former series is deleted", lambda: not archive.files("tables/t.*/*/*.lz4"))
+    shortly(
+        "the former series is deleted", lambda: not archive.files("tables/t.*/*/*.lz4")
+    )
     server.archived("u")
     server.stop()
     new.restores(archive, "u", None, model.items)
@@ -129,15 +193,34 @@ def a_backup_is_the_way_back_from_a_split():
     server.ctl("backup", folder, "t")
     items = server.items("t")
     for kept in "t_replaced", "t_replaced-2":
-        server.ctl("restore", folder, "--replace", "--partitions", 1, "-o", "table", says=f"tables delete {kept}\n")
-    check(server.tables()["t"]["partitions"] == 1 and server.items("t") == items, "it has one partition")
+        server.ctl(
+            "restore",
+            folder,
+            "--replace",
+            "--partitions",
+            1,
+            "-o",
+            "table",
+            says=f"tables delete {kept}\n",
+        )
+    check(
+        server.tables()["t"]["partitions"] == 1 and server.items("t") == items,
+        "it has one partition",
+    )
     server.ctl("restore", folder, "t=fresh", "--replace")
-    check(sorted(server.tables()) == ["fresh", "t", "t_replaced", "t_replaced-2"], "a free name is just taken")
+    check(
+        sorted(server.tables()) == ["fresh", "t", "t_replaced", "t_replaced-2"],
+        "a free name is just taken",
+    )
     saved = wire.expect(server.ask("POST", "/v1/tables/t/backup", ""), 200).body
     seed = server.tables()["t"]["hash"]["seed"]
     wire.expect(server.ask("POST", "/v1/restore?table=copy&seed=x", saved), 400)
     wire.expect(server.ask("POST", "/v1/restore?table=copy&seed=" + seed, saved), 201)
-    check({t["hash"]["seed"] for name, t in server.tables().items() if name != "fresh"} == {seed}, "copies place their keys alike")
+    check(
+        {t["hash"]["seed"] for name, t in server.tables().items() if name != "fresh"}
+        == {seed},
+        "copies place their keys alike",
+    )
 
 
 def unseen_names_lose_no_moment():
@@ -160,7 +243,10 @@ def unseen_names_lose_no_moment():
         new.restores(archive, "v", moment, model.moments[moment])
         new.restores(archive, name, moment, model.moments[moment])
         got = restore_all(archive, "--at", moment)
-        check(got == {name: model.moments[moment], "bystander": {}}, f"it succeeds with {list(got)}, without {name}")
+        check(
+            got == {name: model.moments[moment], "bystander": {}},
+            f"it succeeds with {list(got)}, without {name}",
+        )
 
 
 def no_table_is_left_out_in_silence():
@@ -177,10 +263,23 @@ def no_table_is_left_out_in_silence():
     server.archived("n9")
     server.archived("grown")
     server.stop()
-    check(not restore_all(archive, "--at", first, status=1, says="add --lose names"), "a table has got a doubtful name")
-    got = restore_all(archive, "--at", first, "--lose", "names", says="may have had another name")
+    check(
+        not restore_all(archive, "--at", first, status=1, says="add --lose names"),
+        "a table has got a doubtful name",
+    )
+    got = restore_all(
+        archive, "--at", first, "--lose", "names", says="may have had another name"
+    )
     check(list(got.values()) == [model.moments[first]], f"it restores {list(got)}")
-    got = restore_all(archive, "--at", second, "--lose", "names", status=1, says="young is left out: it was renamed to grown")
+    got = restore_all(
+        archive,
+        "--at",
+        second,
+        "--lose",
+        "names",
+        status=1,
+        says="young is left out: it was renamed to grown",
+    )
     check(list(got.values()) == [model.moments[second]], f"it restores {list(got)}")
 
 
@@ -196,8 +295,15 @@ def a_dry_run_verifies_beside_the_tables():
     for source in archive.where, folder:
         server.ctl("restore", source, "--dry-run", says="t, so a real restore needs")
         server.ctl("restore", source, "t=other", "--dry-run", "-o", "table", status=1)
-        advice = [line for line in server.complaint.splitlines() if line.startswith("  kvsctl")]
-        check(advice and all("--dry-run" in line for line in advice), f"it advises {advice}")
+        advice = [
+            line
+            for line in server.complaint.splitlines()
+            if line.startswith("  kvsctl")
+        ]
+        check(
+            advice and all("--dry-run" in line for line in advice),
+            f"it advises {advice}",
+        )
     os.truncate(folder + "/t.ndjson", 10)
     server.ctl("restore", folder, "--dry-run", status=1, says="is damaged")
     server.stop()
@@ -210,10 +316,16 @@ def the_status_keeps_the_moments_before_a_renaming():
     server.ctl("tables", "rename", "t", "u")
     for _ in range(2):  # the cleanup after a renaming may hide it once
         last = now()
-        shortly("the table has a new backup", lambda t=last: server.range_of("u").get("backup_at", 0) > t)
+        shortly(
+            "the table has a new backup",
+            lambda t=last: server.range_of("u").get("backup_at", 0) > t,
+        )
     server.archived("u")
     new.restores(archive, "u", first, model.moments[first])
-    check(server.range_of("u")["from"] <= first, f"the status has {server.range_of('u')}, without {first}")
+    check(
+        server.range_of("u")["from"] <= first,
+        f"the status has {server.range_of('u')}, without {first}",
+    )
     server.stop()
 
 
@@ -230,7 +342,9 @@ def the_status_promises_only_what_restores():
     server.archived("u")
     server.archived("old")
     new.restores(archive, "t", first, model.moments[first])
-    listed = max((r for r in new.ranges(archive) if r["name"] == "u"), key=lambda r: r["until"])
+    listed = max(
+        (r for r in new.ranges(archive) if r["name"] == "u"), key=lambda r: r["until"]
+    )
     for promised in server.range_of("u"), listed:
         new.restores(archive, "u", promised["from"], model.items)
     server.stop()
@@ -238,16 +352,16 @@ def the_status_promises_only_what_restores():
 
 new = Server()
 for case in (
-        the_archive_follows_a_table,
-        all_tables_restore_after_a_split_and_many_names,
-        a_replacement_and_its_undoing,
-        former_series_are_pruned,
-        unseen_names_lose_no_moment,
-        no_table_is_left_out_in_silence,
-        a_dry_run_verifies_beside_the_tables,
-        the_status_keeps_the_moments_before_a_renaming,
-        the_status_promises_only_what_restores,
-        a_backup_is_the_way_back_from_a_split,  # leaves its tables
+    the_archive_follows_a_table,
+    all_tables_restore_after_a_split_and_many_names,
+    a_replacement_and_its_undoing,
+    former_series_are_pruned,
+    unseen_names_lose_no_moment,
+    no_table_is_left_out_in_silence,
+    a_dry_run_verifies_beside_the_tables,
+    the_status_keeps_the_moments_before_a_renaming,
+    the_status_promises_only_what_restores,
+    a_backup_is_the_way_back_from_a_split,  # leaves its tables
 ):
     if case.__name__ in (sys.argv[3:] or [case.__name__]):
         case()

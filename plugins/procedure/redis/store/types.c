@@ -24,7 +24,7 @@ const struct type_info TYPES[TYPE_COUNT] = {
     [TYPE_STREAM] = COLLECTION("stream", "stream", "stream", .entries_per_member = 1,
                                .field_count = FIELDS_MAX, .stays_when_empty = 1),
     [TYPE_PIECES] = {.name = "string",
-                     .content_type = {HEAD_PREFIX "pieces", sizeof(HEAD_PREFIX "pieces") - 1},
+                     .content_type = {PIECES_TYPE, sizeof(PIECES_TYPE) - 1},
                      .packed = "raw",
                      .spread = "raw",
                      .entries_per_member = 1,

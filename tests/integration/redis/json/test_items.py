@@ -41,7 +41,9 @@ def test_http_and_the_change_feed_see_json(server, db):
     assert plain["content_type"] == "application/octet-stream"
 
 
-@pytest.mark.parametrize("write", ["JSON.SET k $ 1", "SET k 1 NX", "INCR k", "SADD k 1"])
+@pytest.mark.parametrize(
+    "write", ["JSON.SET k $ 1", "SET k 1 NX", "INCR k", "SADD k 1"]
+)
 def test_the_change_feed_has_the_expiry_before_a_successor(server, db, write):
     cursor, kinds = server.api("GET", db.path + "/changes")["next"], []
     expired = [{"op": "put", "key": "k", "value": "0", "expires_at": 1}]

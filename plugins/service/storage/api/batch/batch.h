@@ -12,8 +12,8 @@
  * A batch may have 10,000 operations. Parsing, writing and rendering are divided into slices, one
  * in each round of the event loop, so that other requests do not wait long.
  *
- * An atomic batch is a transaction, and is only parsed here; see transactions/. In a restore, and as
- * the retry of a request that has run that way, it is one group that is written in one go. */
+ * An atomic batch is a transaction, and is only parsed here; see transactions/. In a restore, and
+ * as the retry of a request that has run that way, it is one group that is written in one go. */
 #ifndef STORAGE_BATCH_H
 #define STORAGE_BATCH_H
 

@@ -3,8 +3,8 @@
  * Takes a single write, a batch or a transaction from its handler to its partitions; see writes.h.
  *
  *   1. Ask. A retry may follow an attempt that went to another table with the same name (N4).
- *   2. Claim. The partition to which the idempotency key hashes, its *recorder*, notes which request
- *      has used the key. So a different request with that key is refused, wherever it goes.
+ *   2. Claim. The partition to which the idempotency key hashes, its *recorder*, notes which
+ *      request has used the key. So a different request with that key is refused, wherever it goes.
  *   3. Send the request to its partitions.
  *
  * The first two steps are for requests with an idempotency key. A request that is forwarded as a

@@ -351,8 +351,8 @@ int secondary_keys_of(struct kvs_slice key, struct kvs_slice given, struct kvs_s
  * items of their own. So every index with a path leaves such a string out. */
 static void pieces_leave_out(struct key_visit *v)
 {
-    for (uint32_t i = 0; i < v->p->secondary_count; i++) {
-        const struct secondary *s = v->p->secondaries[i];
+    for (uint32_t i = 0; i < v->items->secondary_count; i++) {
+        const struct secondary *s = v->items->secondaries[i];
 
         if (is_searched(v, &s->def) && (v->only == NULL || v->only == s)) {
             v->left_out |= 1u << i;
@@ -369,8 +369,8 @@ int secondary_keys_visit(const struct item *it, struct key_visit *v)
         it->type == TYPE_NOTE) {
         return 0;
     }
-    version_parts(v->p, it, &parts, room);
-    if (item_is_in_pieces(&(struct item_view){.content_type = parts.content_type})) {
+    version_parts(v->items, it, &parts, room);
+    if (kvs_slice_eq_str(parts.content_type, PIECES_TYPE)) {
         pieces_leave_out(v);
     }
     return secondary_keys_of(parts.key, parts.indexes, parts.value, v);

@@ -9,7 +9,7 @@
 
 int item_is_in_pieces(const struct item_view *item)
 {
-    return kvs_slice_eq_str(item->content_type, HEAD_PREFIX "pieces");
+    return kvs_slice_eq_str(item->content_type, PIECES_TYPE);
 }
 
 /* Fills in the string. Returns 0 if a piece is not here. */
