@@ -3,7 +3,6 @@
 import http.client
 from contextlib import closing
 
-import pytest
 from harness import SmallCluster, until
 
 FORMS = "single", "batch", "atomic", "transaction"
