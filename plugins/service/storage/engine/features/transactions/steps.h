@@ -32,7 +32,7 @@ enum recalled {
     RECALLED_NOTHING,
     RECALLED_RESPONSE,
     RECALLED_DECISION,
-    RECALLED_BATCH, /* it ran as an atomic batch below KVS_LEVEL_TRANSACTIONS */
+    RECALLED_BATCH, /* it ran as an atomic batch in a release before 0.11.0 */
     RECALLED_TRACE, /* it may have run, but its response was dropped */
 };
 
