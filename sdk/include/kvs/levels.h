@@ -7,11 +7,6 @@
 #ifndef KVS_LEVELS_H
 #define KVS_LEVELS_H
 
-#define KVS_LEVEL_TRACES       11u /* snapshots have the traces of dropped responses */
-#define KVS_LEVEL_TRANSACTIONS 11u /* partitions may have intents, and records an origin */
-#define KVS_LEVEL_RANGES       11u /* several values, previous pages, ranks and live queries */
-#define KVS_LEVEL_UPSERTS      11u /* and the operators of patches, and functions in filters */
-
 #define KVS_LEVEL_JOINT_RENAMES  12u /* several tables can be replaced in one step */
 #define KVS_LEVEL_EXACT_NUMBERS  12u /* the given entries of an index keep all digits */
 #define KVS_LEVEL_LATE_DROPS     12u /* an index without a path outlasts the check of a new one */

@@ -69,8 +69,24 @@ static void test_origin__new_cluster__has_the_new_ways(void **state)
     assert_ways(w, 0, 0);
 }
 
-/* Any command of this release lifts the state, and a later one ends the former defaults. */
+/* In a stored log, any command of 0.10.0 lifts the state, and a later one ends the former defaults. */
 static void test_origin__lifted__has_the_same_defaults_from_their_level_on(void **state)
+{
+    struct metadata_world *w = cluster(state);
+
+    w->rules = KVS_LEVEL_SAME_DEFAULTS - 1;
+    assert_int_equal(
+        metadata_run(w, "{\"op\":\"setting.set\",\"values\":{\"separate_databases\":0}}"), 0);
+    assert_int_equal(w->s.level, KVS_LEVEL_SAME_DEFAULTS - 1);
+    assert_ways(w, 1, 1);
+    assert_int_equal(setting_get(&w->s, SETTING_REPAIR_AFTER), 0);
+    raise_to(w, KVS_LEVEL_SAME_DEFAULTS, 0);
+    assert_ways(w, 0, 1);
+    assert_int_equal(setting_get(&w->s, SETTING_REPAIR_AFTER), 15 * 60000);
+}
+
+/* A command of this release does both. */
+static void test_origin__lifted_to_the_floor__has_the_same_defaults(void **state)
 {
     struct metadata_world *w = cluster(state);
 
@@ -78,9 +94,6 @@ static void test_origin__lifted__has_the_same_defaults_from_their_level_on(void 
     assert_int_equal(
         metadata_run(w, "{\"op\":\"setting.set\",\"values\":{\"separate_databases\":0}}"), 0);
     assert_int_equal(w->s.level, KVS_FEATURE_FLOOR);
-    assert_ways(w, 1, 1);
-    assert_int_equal(setting_get(&w->s, SETTING_REPAIR_AFTER), 0);
-    raise_to(w, KVS_LEVEL_SAME_DEFAULTS, 0);
     assert_ways(w, 0, 1);
     assert_int_equal(setting_get(&w->s, SETTING_REPAIR_AFTER), 15 * 60000);
 }
@@ -91,6 +104,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_origin__from_0_3__keeps_its_ways),
+        TEST(test_origin__lifted_to_the_floor__has_the_same_defaults),
         TEST(test_origin__through_0_4__keeps_the_ways_of_that),
         TEST(test_origin__new_cluster__has_the_new_ways),
         TEST(test_origin__lifted__has_the_same_defaults_from_their_level_on),
