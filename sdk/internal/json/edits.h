@@ -21,7 +21,6 @@ void merge_apply(struct job *j, struct list *out, struct kvs_slice target, struc
 
 struct patch {
     struct list operations;
-    int has_operators;    /* other ones than `increment` */
     int transfers;        /* it moves or copies */
     size_t path_size_max; /* in bytes */
 };

@@ -103,7 +103,6 @@ enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *form
     *ret = (struct forms_result){.cost = cost_of(&a, forms->patch.len)};
     if (is_valid) {
         *ret_parsed = p;
-        ret->is_extended = p->filter.has_functions || p->operations.has_operators;
         return FORMS_DONE;
     }
     if (a.job.error == NULL && !arena_job_is_exhausted(&a)) {

@@ -43,7 +43,6 @@ enum text_state {
 /* Its texts are static, or point into the arena or into the inputs. */
 struct forms_result {
     enum text_state state; /* of the value that was given; `patched` is always compact */
-    int is_extended; /* from forms_parse: they have functions, or operators beyond `increment` */
     struct kvs_slice patched;
     struct kvs_slice selected; /* ptr is NULL without `select`, or if the value is not JSON */
     const char *detail;        /* for FORMS_MALFORMED and FORMS_MISFIT: what is wrong, and where */

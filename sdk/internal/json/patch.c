@@ -112,7 +112,6 @@ int patch_parse(struct job *j, struct kvs_slice patch, uint64_t now_ms, struct p
             return 0;
         }
         list_append(j, &ret->operations, kvs_slice(&o, sizeof o));
-        ret->has_operators |= o.kind > INCREMENT;
         ret->transfers |= o.from.ptr != NULL;
         ret->path_size_max = o.path.len > ret->path_size_max ? o.path.len : ret->path_size_max;
     }

@@ -28,7 +28,7 @@ struct parser {
     const char *begin, *at, *end;
     struct operand *last_operand;
     uint32_t step_count, nesting;
-    int has_descent, is_vague, has_functions;
+    int has_descent, is_vague;
 };
 
 static int steps_parse(struct parser *p, struct step **ret);
@@ -316,7 +316,6 @@ static int call_take(struct parser *p, const char *name)
     if (p->job->pattern_parse == NULL || !take(p, name)) {
         return 0;
     }
-    p->has_functions = 1;
     spaces_skip(p);
     return 1;
 }
@@ -785,7 +784,6 @@ int filter_parse(struct job *j, struct kvs_slice text, struct filter *ret)
 
     ret->condition = group_parse(&p, 1);
     ret->last_operand = p.last_operand;
-    ret->has_functions = p.has_functions;
     if (ret->condition == NULL) {
         return 0;
     }

@@ -95,7 +95,6 @@ uint32_t paths_parse(struct job *j, struct kvs_slice text, const char *what, uin
 struct filter {
     struct condition *condition;
     struct operand *last_operand;
-    int has_functions;
     /* A string, with its quotes, that every value which passes contains; or ABSENT. It has no
      * escape. */
     struct kvs_slice required;

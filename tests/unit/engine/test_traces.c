@@ -20,7 +20,6 @@ static void world_begin(struct world *w)
     w->conf.idempotency_count_max = KEPT;
     w->conf.idempotency_window_ms = WINDOW_MS;
     assert_int_equal(world_start(w), 0);
-    partition_save_traces(w->p);
 }
 
 /* Returns whether a put with this idempotency key was executed. */

@@ -529,8 +529,6 @@ int partition_may_read(const struct partition *p, uint32_t read);
 /* Whether a request with this idempotency key was executed here, and not only claimed it. */
 int partition_has_answered(struct partition *p, struct kvs_slice key);
 int partition_knows_retries(const struct partition *p); /* whether that may hold for any key */
-/* From now on, snapshots have the traces of dropped responses. */
-void partition_save_traces(struct partition *p);
 
 /* A serial idempotency key is a hexadecimal number, and a stem: "~" and ten characters that name a
  * client. That client uses each number once, and in rising order. */

@@ -32,7 +32,6 @@ struct answers {
     uint64_t reply_count;    /* the responses to those */
     struct traces *traces;   /* NULL while there are none */
     uint64_t traces_end;     /* then: the place at which the next queue of them begins */
-    uint32_t saves_traces;
 };
 
 /* Since this process started; see struct partition_stats. */

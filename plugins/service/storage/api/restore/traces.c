@@ -72,10 +72,10 @@ static void adopt(struct route *r, const struct table *t, struct partition *p)
 void backup_traces(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
-    const struct table *t = route_table(s, req, TRACES_MAP_VERSION);
+    const struct table *t = route_table(s, req, BACKUP_TRACES_MAP_VERSION);
     struct adoption *a;
 
-    if (t == NULL || answer_no_partition(s, req, t, req->args[TRACES_PARTITION].u)) {
+    if (t == NULL || answer_no_partition(s, req, t, req->args[BACKUP_TRACES_PARTITION].u)) {
         return;
     }
     if (answer_below_level(s, req, t, KVS_LEVEL_SAVED_TRACES, "restoring fingerprints")) {
@@ -83,7 +83,7 @@ void backup_traces(void *self, struct kvs_request *req)
     }
     a = kvs_arena_xcalloc(&req->arena, sizeof *a);
     a->route = (struct route){.svc = s, .req = req, .run = adopt};
-    route_partition(&a->route, t, (uint32_t)req->args[TRACES_PARTITION].u);
+    route_partition(&a->route, t, (uint32_t)req->args[BACKUP_TRACES_PARTITION].u);
 }
 
 /* ---- POST /v1/restore ------------------------------------------------------------------------ */

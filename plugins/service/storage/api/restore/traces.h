@@ -12,8 +12,6 @@
 #define KIND_TRACED          't' /* begins the cursor of a page with traces */
 #define TRACES_BODY_SIZE_MAX (1u << 20)
 
-enum { TRACES_TABLE, TRACES_PARTITION, TRACES_MAP_VERSION };
-
 /* Appends what follows the words. */
 void traces_render_end(struct kvs_buf *b, const struct storage *s, uint32_t partition, uint32_t of);
 

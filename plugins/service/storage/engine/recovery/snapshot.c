@@ -251,7 +251,7 @@ static int put_traces(const struct partition *p, struct kvs_buf *b, size_t len_m
     struct record r = {.kind = RECORD_TRACES, .answers = {room, 0}};
 
     while (b->len < len_max && !b->failed) {
-        r.answers.len = p->answers.saves_traces ? traces_save(p, place, room, sizeof room) : 0;
+        r.answers.len = traces_save(p, place, room, sizeof room);
         if (r.answers.len == 0) {
             return 1;
         }
@@ -563,8 +563,7 @@ static int export_answers(struct export *e, uint64_t from)
 
 static int export_traces(struct export *e, uint64_t place)
 {
-    if (!e->v.p->answers.saves_traces || e->v.p->answers.traces == NULL ||
-        put_traces(e->v.p, e->v.b, e->end, &place)) {
+    if (e->v.p->answers.traces == NULL || put_traces(e->v.p, e->v.b, e->end, &place)) {
         return 1;
     }
     export_number(e, 't', place);

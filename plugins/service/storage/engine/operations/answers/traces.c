@@ -296,7 +296,6 @@ int traces_load(struct partition *p, struct kvs_slice saved)
     struct kvs_reader in = kvs_read_begin(saved);
     int rc = saved.len % SAVED_SIZE == 0 ? 0 : KVS_ECORRUPT;
 
-    p->answers.saves_traces = 1;
     while (rc == 0 && in.rest.len > 0) {
         struct trace t = {.hash = kvs_read_u64(&in)};
 
@@ -305,9 +304,4 @@ int traces_load(struct partition *p, struct kvs_slice saved)
         rc = trace_merge(p, t);
     }
     return rc;
-}
-
-void partition_save_traces(struct partition *p)
-{
-    p->answers.saves_traces = 1;
 }
