@@ -111,6 +111,10 @@ static void compose(struct kvs_buf *b, const struct kvs_problem *p, const char *
     }
     put_text(b, "role", p->role);
     put_text(b, "needs", p->needs);
+    if (p->index.len > 0) {
+        kvs_buf_append_str(b, ",\"index\":");
+        kvs_json_str(b, p->index);
+    }
     put_text(b, "reason", p->reason < KVS_ARRAY_COUNT(REASONS) ? REASONS[p->reason] : NULL);
     if (p->retry_after_ms != 0) {
         kvs_buf_printf(b, ",\"retry_after_ms\":%" PRIu64, p->retry_after_ms);

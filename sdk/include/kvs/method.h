@@ -593,7 +593,7 @@ enum kvs_reason {
  *   409  conflict, exists, already_exists, not_a_number, not_enough_nodes, limit_reached,
  *        node_active, node_alive, node_not_active, last_replica, quorum_at_risk, foreign_cluster,
  *        offset_passed, stale_epoch, fenced, upgrade_unfinished, server_too_old, layout_changed,
- *        metadata_lost, patch_failed, index_refused, wrong_type
+ *        metadata_lost, patch_failed, index_refused, wrong_type, duplicate, check_failed
  *   410  changes_gone, response_not_kept, table_replaced
  *   412  precondition_failed           413  too_large
  *   414  target_too_long               415  unsupported_media
@@ -618,6 +618,7 @@ struct kvs_problem {
     /* For 429 and 503; 0: none. Also sent as Retry-After, rounded up to seconds. */
     uint64_t retry_after_ms;
     const char *role, *needs; /* for 403: the caller's role, and the one that is needed; or NULL */
+    struct kvs_slice index;   /* for `duplicate`: the name of the unique index; or missing */
 };
 
 /* Sets the response to a problem (application/problem+json). `detail` should say what the caller

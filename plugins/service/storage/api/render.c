@@ -8,6 +8,7 @@
 #include "api/api.h"
 #include "features/transactions/steps.h"
 #include "media_types.h"
+#include "operations/takings.h"
 #include "redis_items.h"
 
 /* Parses a version such as "12-345", with or without quotes. */
@@ -421,6 +422,8 @@ void problem_of(const struct write_op *op, uint64_t limit, struct kvs_problem *r
                           "effect, and its response is no longer known: read the item"},
         [WRITE_HELD] = {{.status = 503, .code = "held", .retryable = 1, .retry_after_ms = 100},
                         "an item is held by a transaction that is not finished: try again"},
+        [WRITE_DUPLICATE] = {{.status = 409, .code = "duplicate"},
+                             "another item has this value of a unique index"},
         [WRITE_TOO_COSTLY] = {{.status = 413, .code = "too_large"}, TOO_COSTLY},
     };
 
@@ -448,9 +451,10 @@ void problem_of(const struct write_op *op, uint64_t limit, struct kvs_problem *r
         ret->outcome = KVS_OUTCOME_NONE;
         *ret_detail = "the first attempt of this batch has read the item and then changed it, and "
                       "the former value is no longer known. A transaction would have remembered it";
-    } else if ((op->result == WRITE_BAD_INDEX || op->result == WRITE_PATCH_FAILED ||
-                op->result == WRITE_HELD) &&
-               op->detail != NULL) {
+    } else if ((op_has_detail(op) || op->result == WRITE_HELD) && op->detail != NULL) {
         *ret_detail = op->detail;
+    }
+    if (op->result == WRITE_DUPLICATE) {
+        ret->index = duplicate_index(*ret_detail);
     }
 }

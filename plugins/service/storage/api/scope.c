@@ -290,9 +290,9 @@ static int take_alternatives(struct reading *a, const struct bounds *fixed, stru
 }
 
 int scope_of_index(struct scope *scope, struct storage *s, struct kvs_request *req,
-                   const struct table *t, uint32_t first, uint64_t *hash)
+                   const struct table *t, const struct kvs_arg *args, uint64_t *hash)
 {
-    struct reading a = {s, req, t, &req->args[first], hash};
+    struct reading a = {s, req, t, args, hash};
     struct bounds b = {.def = find_index(t, a.args[SCOPE_INDEX].text)};
 
     if (b.def == NULL) {
@@ -316,16 +316,6 @@ int scope_of_index(struct scope *scope, struct storage *s, struct kvs_request *r
 }
 
 /* ---- positions ------------------------------------------------------------------------------- */
-
-const struct span *scope_find(const struct scope *scope, struct kvs_slice position)
-{
-    for (const struct span *span = scope->spans; span < scope->spans + scope->span_count; span++) {
-        if (span->high.ptr == NULL || kvs_slice_cmp(position, span->high) < 0) {
-            return kvs_slice_cmp(position, span->low) >= 0 ? span : NULL;
-        }
-    }
-    return NULL;
-}
 
 struct kvs_slice scope_prefix(const struct scope *scope)
 {

@@ -47,12 +47,16 @@
 
 struct log;
 struct partition;
+struct takings;
 
 /* The version of an item. Its text "<epoch>-<offset>" is the ETag. */
 struct version {
     uint32_t epoch;
     uint64_t offset;
 };
+
+/* U14: among which items no two may have the same entry of an index. */
+enum uniqueness { UNIQUE_NOT, UNIQUE_IN_PARTITION_KEY, UNIQUE_IN_TABLE };
 
 /* A secondary index of a table. Its values are either given with the item (then path is empty), or
  * taken from the item's JSON value. */
@@ -63,6 +67,7 @@ struct secondary_def {
     char path[INDEX_PATH_SIZE]; /* "" if values are given with the item */
     struct index_paths members; /* if the path is no JSON Pointer. COMPOUND has several */
     uint32_t is_unchecked;      /* J15: it is dropped if a stored item does not fit it */
+    uint32_t unique;            /* enum uniqueness, once writes have to keep it (U18) */
 };
 
 struct table_limits {
@@ -218,6 +223,7 @@ enum write_result {
     WRITE_TRACED,       /* it was not executed, because it may be a repetition; never stored */
     WRITE_HELD,         /* T7: an intent holds the item; see `detail` */
     WRITE_CHECKED,      /* the conditions of a check hold */
+    WRITE_DUPLICATE,    /* U14: another item has its value of a unique index; see `detail` */
 };
 
 struct index_value { /* a value for an index, given with an item */
@@ -291,11 +297,19 @@ struct write_op {
     /* J16: if a request gets an item and then changes it, those operations share this place, which
      * has the reason why the get lacks its value, or WRITE_NONE. Otherwise it is NULL. */
     uint32_t *unread;
+    struct takings *takings; /* set by the engine, from the batch */
 };
 
 static inline int op_only_reads(const struct write_op *op)
 {
     return op->kind == WRITE_GET || op->kind == WRITE_CHECK;
+}
+
+/* Whether its `detail` is a part of its result, and is remembered with that. */
+static inline int op_has_detail(const struct write_op *op)
+{
+    return op->result == WRITE_PATCH_FAILED || op->result == WRITE_BAD_INDEX ||
+           op->result == WRITE_DUPLICATE;
 }
 
 /* Whether the operation was refused because of the item, and not for lack of space. */
@@ -369,6 +383,9 @@ struct write_batch {
     /* After TURN_MISSED: hold_wait.horizon, and the `detail` for WRITE_HELD. */
     uint64_t horizon;
     const char *held_detail;
+    /* U15: what is known about the values of unique indexes. If it is NULL, no operation can give an
+     * item a new one. */
+    struct takings *takings;
     struct write_batch *next;       /* used by the partition */
     uint64_t last_offset, since_ns; /* used by the partition */
     /* Used by the partition. is_read: nothing was added to the log; epoch: the leader epoch in
@@ -380,7 +397,8 @@ struct write_batch {
 /* Executes a write. If it returns 0, cb is called once on this loop, possibly within this call. If
  * cb gets 0, the results of the operations are final.
  *
- * Codes, returned or passed to cb:
+ * WRITE_MUST_LOOK means that nothing was written yet; see operations/takings.h. Other codes,
+ * returned or passed to cb:
  *
  *   KVS_EREUSED    the idempotency key was used for another request
  *   KVS_EBUSY      nothing was written: the disk cannot keep up (only with acks 0)
@@ -391,6 +409,7 @@ struct write_batch {
  *                  item is about to expire; try again
  *   KVS_ECANCELED  the partition is closing; the outcome is unknown
  *   KVS_ENOMEM */
+#define WRITE_MUST_LOOK 1
 int partition_write(struct partition *p, struct write_batch *wb);
 
 /* ---- replication ----------------------------------------------------------------------------- */

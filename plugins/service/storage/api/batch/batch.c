@@ -156,8 +156,10 @@ static struct partition *part_for(const struct batch_request *b, uint32_t partit
     return p != NULL && t->naming == b->naming ? p : NULL;
 }
 
-/* Writes the next slice of a group. `work` limits its size. Returns 1 if there are more. */
-static int group_write(struct batch_loop *l, struct group *g, uint32_t *work)
+enum progress { GROUP_ENDED, GROUP_GOES_ON, GROUP_LOOKS };
+
+/* Writes the next slice of a group. `work` limits its size. After GROUP_LOOKS, l->task is run later. */
+static enum progress group_write(struct batch_loop *l, struct group *g, uint32_t *work)
 {
     struct storage *svc = g->b->svc;
     struct slice *s = kvs_arena_xcalloc(&g->arena, sizeof *s);
@@ -174,7 +176,13 @@ static int group_write(struct batch_loop *l, struct group *g, uint32_t *work)
     rc = p == NULL ? part_missing(svc, g->b->first_id) : slice_key(g, &s->wb.idempotency_key);
     g->under_way += g->slices++ == 0 ? 2 : 1;
     if (rc == 0) {
-        rc = partition_write(p, &s->wb);
+        rc = write_uniquely(svc, map_table_by_id(loop_here(svc)->map, g->b->table_id), g->partition,
+                            p, &s->wb, &g->search, &l->task);
+    }
+    if (rc == WRITE_MUST_LOOK) {
+        g->under_way -= --g->slices == 0 ? 2 : 1;
+        admit_end(svc, &g->ticket);
+        return GROUP_LOOKS;
     }
     if (rc != 0) { /* refused immediately, so neither this slice nor a later one was written */
         s->wb.count = g->wb.count - g->given;
@@ -186,12 +194,12 @@ static int group_write(struct batch_loop *l, struct group *g, uint32_t *work)
         g->given += s->wb.count;
         g->place = s->wb.end;
         if (g->given < g->wb.count) {
-            return 1;
+            return GROUP_GOES_ON;
         }
     }
     admit_end(svc, &g->ticket);
     slice_end(g);
-    return 0;
+    return GROUP_ENDED;
 }
 
 /* Whether the task is run again when it is its turn at the partition. */
@@ -257,6 +265,7 @@ static void loop_arrives(struct kvs_task *task)
     const struct kvs_host *host = l->b->svc->host;
     struct group *g = l->groups, *next;
     uint32_t work = BATCH_SLICE_WORK;
+    enum progress progress;
 
     kvs_charge(l->b->req);
     for (; g != NULL; g = next) {
@@ -273,8 +282,11 @@ static void loop_arrives(struct kvs_task *task)
                                              g->slices == 0 ? g->size : 0) != GRANTED) {
             g->wb.verdict = REFUSED;
         }
-        if (work == 0 || group_write(l, g, &work)) {
+        progress = work == 0 ? GROUP_GOES_ON : group_write(l, g, &work);
+        if (progress == GROUP_GOES_ON) {
             kvs_post(host, host->loop_current(host->ctx), task);
+        }
+        if (progress != GROUP_ENDED) {
             return;
         }
     }

@@ -43,6 +43,8 @@ struct operation {
     const char *wrong;      /* why it is invalid, or NULL */
     struct kvs_slice text;  /* the operation as written in the body */
     struct kvs_slice value; /* what its result announces in the lean form */
+    /* U6: it is a query. Then `op` is a check without a key, and transactions/query.c parses the text. */
+    uint32_t is_query;
 };
 
 /* A result as received from another server. */
@@ -57,6 +59,7 @@ struct group {
     struct batch_request *b;
     struct kvs_arena arena; /* used only by the partition's loop */
     struct ticket ticket;
+    struct search *search;
     uint64_t size; /* of the keys and values that it adds */
     uint32_t partition;
     uint32_t goes;   /* 1 if the group is sent in this attempt */

@@ -198,6 +198,7 @@ static void take_scalar(struct reading *rd, enum member member, const struct kvs
     switch (member) {
     case M_OP:
         w->kind = is_string ? kind_of(v->text) : 0;
+        rd->op->is_query = is_string && kvs_slice_eq_str(v->text, "query");
         break;
     case M_KEY:
     case M_KEY_BASE64:
@@ -411,8 +412,8 @@ static int take_member(struct reading *rd, struct kvs_slice name)
     if (kvs_json_read(&rd->r, &v) != 0) {
         return -1;
     }
-    if (rd->op->wrong != NULL) {
-        /* Report only the first error: an operation may have thousands. */
+    if (rd->op->wrong != NULL && member != M_OP && member != M_TABLE) {
+        /* Report only the first error: an operation may have thousands. A query has other members. */
         return kvs_json_skip(&rd->r, &v);
     }
     if (member < 0) {
@@ -576,6 +577,16 @@ static void complete(struct reading *rd)
     }
 }
 
+static void query_complete(struct reading *rd)
+{
+    *rd->op = (struct operation){.op.kind = WRITE_CHECK, .text = rd->op->text, .is_query = 1};
+    if (rd->b->names_tables) {
+        (void)table_find(rd);
+    } else {
+        complain(rd, "only POST /v1/transactions and /v1/transactions/read take a query");
+    }
+}
+
 /* The rest of the body probably has operations of the same size as those so far. */
 static uint32_t capacity_next(const struct reading *rd)
 {
@@ -638,7 +649,7 @@ static int read_operation(struct reading *rd)
         }
     }
     rd->op->text = kvs_slice(begin, (size_t)(rd->r.at - begin));
-    complete(rd);
+    (rd->op->is_query ? query_complete : complete)(rd);
     return more == 0 ? 0 : KVS_EINVAL;
 }
 

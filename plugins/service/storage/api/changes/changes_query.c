@@ -287,7 +287,7 @@ void items_live(void *self, struct kvs_request *req)
     if (!kvs_arg_given(req, LIVE_INDEX)) {
         scope_of_keys(&f->scope, &req->arena, kvs_arg(req, LIVE_PREFIX), kvs_arg(req, LIVE_START),
                       kvs_arg(req, LIVE_END));
-    } else if (!scope_of_index(&f->scope, s, req, t, LIVE_INDEX, &f->seed)) {
+    } else if (!scope_of_index(&f->scope, s, req, t, &req->args[LIVE_INDEX], &f->seed)) {
         return;
     }
     take_rest_and_begin(f, t);

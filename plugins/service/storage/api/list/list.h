@@ -54,6 +54,7 @@ struct query {
     uint32_t includes_after;
     struct forms forms;  /* in a count, rows have only what it selects, as plain JSON */
     struct stats *stats; /* D9, on the server that responds; or NULL */
+    struct kvs_slice stats_of, group_by; /* from which that was parsed */
     /* If not 0, it is counted by ranks; see struct range_count. */
     uint32_t portion;
     struct kvs_slice through;
@@ -197,6 +198,11 @@ static inline uint32_t share_includes_after(const struct share *sh)
 {
     return sh->after.len == 0 && sh->list->q.includes_after;
 }
+
+/* list_query.c. Makes the query of an operation, whose arguments are those of items.query if it has
+ * an index, and else those of items.list. Returns 0 after it has refused the request. */
+int query_of_operation(struct storage *s, struct kvs_request *req, const struct table *t,
+                       const struct kvs_arg *args, int has_index, struct query *ret);
 
 /* list.c. Returns a list whose owners are all OWNER_NONE, or NULL after completing the request. */
 struct list *list_new(struct storage *s, struct kvs_request *req, const struct table *t,

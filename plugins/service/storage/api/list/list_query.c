@@ -11,11 +11,17 @@ struct asking {
     const struct table *t;
     uint32_t first; /* the index at which its PAGE_RUN begins */
     struct query q;
+    const struct kvs_arg *args; /* of an operation; NULL for those of the request */
 };
+
+static const struct kvs_arg *arg_at(const struct asking *a, uint32_t index)
+{
+    return a->args != NULL ? &a->args[index] : kvs_arg_at(a->req, index);
+}
 
 static const struct kvs_arg *page_arg(const struct asking *a, uint32_t which)
 {
-    return kvs_arg_at(a->req, a->first + which);
+    return arg_at(a, a->first + which);
 }
 
 static int is_given(const struct asking *a, uint32_t which)
@@ -49,6 +55,8 @@ static int take_stats(struct asking *a)
         answer_unreadable(a->s, a->req, detail != NULL ? KVS_EINVAL : KVS_ENOMEM, detail);
         return 0;
     }
+    q->stats_of = of;
+    q->group_by = by;
     q->forms.select =
         of.ptr == NULL   ? by
         : by.ptr == NULL ? of
@@ -219,47 +227,71 @@ static void take_page_and_begin(struct asking *a)
 
 /* ---- lists ----------------------------------------------------------------------------------- */
 
-void items_list(void *self, struct kvs_request *req)
+static int take_keys(struct asking *a)
 {
     static const uint32_t HASHED[] = {LIST_PREFIX, LIST_START, LIST_END, LIST_PARTITION_KEY};
-    struct asking a = {self, req, route_table(self, req, LIST_MAP_VERSION), .first = LIST_ORDER};
-    struct query *q = &a.q;
+    struct query *q = &a->q;
 
-    if (a.t == NULL) {
-        return;
+    if (!a->t->ordered) {
+        return malformed(
+            a, "this table has a hash index, which is not ordered: items can only be read by key");
     }
-    if (!a.t->ordered) {
-        malformed(
-            &a, "this table has a hash index, which is not ordered: items can only be read by key");
-        return;
-    }
-    q->descending = page_arg(&a, PAGE_ORDER)->u == ORDER_DESCENDING;
+    a->first = LIST_ORDER;
+    q->descending = page_arg(a, PAGE_ORDER)->u == ORDER_DESCENDING;
     q->hash = q->descending ? 4 : 1;
     for (size_t i = 0; i < KVS_ARRAY_COUNT(HASHED); i++) {
-        q->hash = query_mix(q->hash, kvs_arg(req, HASHED[i]));
+        q->hash = query_mix(q->hash, arg_at(a, HASHED[i])->text);
     }
-    scope_of_keys(&q->scope, &req->arena, kvs_arg(req, LIST_PREFIX), kvs_arg(req, LIST_START),
-                  kvs_arg(req, LIST_END));
-    take_page_and_begin(&a);
+    scope_of_keys(&q->scope, &a->req->arena, arg_at(a, LIST_PREFIX)->text,
+                  arg_at(a, LIST_START)->text, arg_at(a, LIST_END)->text);
+    return 1;
+}
+
+void items_list(void *self, struct kvs_request *req)
+{
+    struct asking a = {.s = self, .req = req, .t = route_table(self, req, LIST_MAP_VERSION)};
+
+    if (a.t != NULL && take_keys(&a)) {
+        take_page_and_begin(&a);
+    }
 }
 
 /* ---- index queries --------------------------------------------------------------------------- */
 
-void items_query(void *self, struct kvs_request *req)
+static int take_index(struct asking *a)
 {
     static const uint32_t HASHED[] = {QUERY_EQ, QUERY_FROM, QUERY_TO, QUERY_PARTITION_KEY};
-    struct asking a = {self, req, route_table(self, req, QUERY_MAP_VERSION), .first = QUERY_ORDER};
-    struct query *q = &a.q;
+    struct query *q = &a->q;
 
-    if (a.t == NULL) {
-        return;
-    }
-    q->descending = page_arg(&a, PAGE_ORDER)->u == ORDER_DESCENDING;
+    a->first = QUERY_ORDER;
+    q->descending = page_arg(a, PAGE_ORDER)->u == ORDER_DESCENDING;
     q->hash = 2 + q->descending;
     for (size_t i = 0; i < KVS_ARRAY_COUNT(HASHED); i++) {
-        q->hash = query_mix(q->hash, kvs_arg(req, HASHED[i]));
+        q->hash = query_mix(q->hash, arg_at(a, HASHED[i])->text);
     }
-    if (scope_of_index(&q->scope, self, req, a.t, QUERY_INDEX, &q->hash)) {
+    return scope_of_index(&q->scope, a->s, a->req, a->t, arg_at(a, QUERY_INDEX), &q->hash);
+}
+
+void items_query(void *self, struct kvs_request *req)
+{
+    struct asking a = {.s = self, .req = req, .t = route_table(self, req, QUERY_MAP_VERSION)};
+
+    if (a.t != NULL && take_index(&a)) {
         take_page_and_begin(&a);
     }
+}
+
+/* ---- operations ------------------------------------------------------------------------------ */
+
+int query_of_operation(struct storage *s, struct kvs_request *req, const struct table *t,
+                       const struct kvs_arg *args, int has_index, struct query *ret)
+{
+    struct asking a = {.s = s, .req = req, .t = t, .args = args};
+
+    if (!(has_index ? take_index(&a) : take_keys(&a)) || !take_partition(&a) || !take_forms(&a)) {
+        return 0;
+    }
+    a.q.page.of[MEASURE_ITEMS] = is_given(&a, PAGE_LIMIT) ? page_arg(&a, PAGE_LIMIT)->u : UNLIMITED;
+    *ret = a.q;
+    return 1;
 }

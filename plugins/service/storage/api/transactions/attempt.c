@@ -2,8 +2,9 @@
  *
  * The course of an attempt; see transactions.h.
  *
- *   a read   [reserve] -> read -> verify, if there are several partitions
+ *   a read   [reserve] -> read and look -> verify, if there are several partitions
  *   others   [reserve] -> home_begin -> prepare, likewise -> home_decide
+ *   staged   [reserve] -> home_begin -> prepare -> look and seek -> verify -> home_decide
  *
  * The first attempt reserves only if the client asks for that. After a collision, all do (T10).
  * After one that has found no memory, the next waits for precedence (T18). */
@@ -57,21 +58,29 @@ static void operations_put(const struct party *party, struct kvs_buf *b)
     }
 }
 
-/* Has `send` ask each party but the home. They count as one more, until all have been asked. */
-static void parties_ask(struct coordinator *c, void (*send)(struct party *party),
-                        void (*then)(struct coordinator *c))
+void round_begin(struct coordinator *c, void (*then)(struct coordinator *c))
+{
+    c->attempt.awaited_count = 1;
+    c->attempt.then = then;
+}
+
+void round_end(struct coordinator *c)
+{
+    if (--c->attempt.awaited_count == 0) {
+        c->attempt.then(c);
+    }
+}
+
+/* Has `send` ask each party but the home, in the current round. */
+static void parties_ask(struct coordinator *c, void (*send)(struct party *party))
 {
     struct attempt *a = &c->attempt;
 
-    a->awaited_count = 1;
     for (struct party *party = a->parties; party < a->parties + a->party_count; party++) {
         if (party != a->home) {
             a->awaited_count++;
             send(party);
         }
-    }
-    if (--a->awaited_count == 0) {
-        then(c);
     }
 }
 
@@ -90,11 +99,14 @@ void attempt_abort(struct coordinator *c)
                          &(struct step_head){STEP_ABORT, party->to, a->id, c->reservation, 0, 0});
         }
     }
+    looks_end(c);
+    anchors_release(c, 0);
 }
 
 void coordinator_end(struct coordinator *c)
 {
     admit_end(c->route.svc, &c->ticket);
+    anchors_release(c, c->keep_ms);
     plan_end(c);
     precedence_end(c);
     kvs_buf_fini(&c->logs.text);
@@ -189,6 +201,9 @@ void attempt_fail(struct coordinator *c)
 
 static void read_end(struct coordinator *c)
 {
+    if (c->attempt.trouble == TROUBLE_NONE) {
+        looks_merge(c);
+    }
     if (c->attempt.trouble != TROUBLE_NONE) {
         attempt_fail(c);
         return;
@@ -203,9 +218,7 @@ static void on_verified(struct message *m, int rc)
     struct party *party = (struct party *)m;
 
     party->may_hold = !party_answered(party, STEP_VERIFY, rc);
-    if (--party->c->attempt.awaited_count == 0) {
-        read_end(party->c);
-    }
+    round_end(party->c);
 }
 
 static void verify_send(struct party *party)
@@ -216,11 +229,14 @@ static void verify_send(struct party *party)
 
 static void read_verify(struct coordinator *c)
 {
-    if (c->attempt.trouble != TROUBLE_NONE || c->attempt.party_count == 1) {
+    if (c->attempt.trouble != TROUBLE_NONE || attempt_reads_once(&c->attempt)) {
         read_end(c);
-    } else {
-        parties_ask(c, verify_send, read_end);
+        return;
     }
+    round_begin(c, read_end);
+    parties_ask(c, verify_send);
+    looks_verify(c);
+    round_end(c);
 }
 
 static void on_read(struct message *m, int rc)
@@ -229,31 +245,32 @@ static void on_read(struct message *m, int rc)
     struct coordinator *c = party->c;
 
     (void)party_answered(party, STEP_READ, rc);
-    party->may_hold = c->is_reserved || c->attempt.party_count > 1;
-    if (--c->attempt.awaited_count == 0) {
-        read_verify(c);
-    }
+    party->may_hold = c->is_reserved || !attempt_reads_once(&c->attempt);
+    round_end(c);
 }
 
 static void read_send(struct party *party)
 {
     const struct attempt *a = &party->c->attempt;
 
-    step_begin(party, STEP_READ, a->party_count > 1 ? a->id : 0);
+    step_begin(party, STEP_READ, attempt_reads_once(a) ? 0 : a->id);
     operations_put(party, &party->message.body);
     message_send(party->c->route.svc, &party->message, on_read);
 }
 
 /* ---- T2: prepares ---------------------------------------------------------------------------- */
 
+static enum step_kind prepare_kind(const struct coordinator *c)
+{
+    return c->attempt.is_staged ? STEP_STAGE : STEP_PREPARE;
+}
+
 static void on_vote(struct message *m, int rc)
 {
     struct party *party = (struct party *)m;
 
-    (void)party_answered(party, STEP_PREPARE, rc);
-    if (--party->c->attempt.awaited_count == 0) {
-        home_decide(party->c);
-    }
+    (void)party_answered(party, prepare_kind(party->c), rc);
+    round_end(party->c);
 }
 
 static void prepare_send(struct party *party)
@@ -261,7 +278,7 @@ static void prepare_send(struct party *party)
     const struct coordinator *c = party->c;
     struct kvs_buf *b = &party->message.body;
 
-    step_begin(party, STEP_PREPARE, c->attempt.id);
+    step_begin(party, prepare_kind(c), c->attempt.id);
     kvs_buf_u32(b, c->attempt.home->to.first_id);
     kvs_buf_sized(b, c->name.home_key);
     kvs_buf_varint(b, party->first_vote);
@@ -269,9 +286,40 @@ static void prepare_send(struct party *party)
     message_send(c->route.svc, &party->message, on_vote);
 }
 
+/* A result that has changed fails the transaction at once. It need not be from one moment, because
+ * nothing is written, and the client learns only that it should read again. */
+static void on_looked(struct coordinator *c)
+{
+    looks_merge(c);
+    round_begin(c, home_decide);
+    if (c->attempt.trouble == TROUBLE_NONE) {
+        looks_verify(c);
+    }
+    round_end(c);
+}
+
+/* U10. If a write has failed, an outdated query may be the cause, and then that has to be reported. */
+static void on_staged(struct coordinator *c)
+{
+    const struct attempt *a = &c->attempt;
+
+    if (a->trouble != TROUBLE_NONE && a->trouble != TROUBLE_FAILURE) {
+        home_decide(c);
+        return;
+    }
+    round_begin(c, on_looked);
+    if (a->trouble == TROUBLE_NONE) {
+        values_seek(c);
+    }
+    looks_send(c);
+    round_end(c);
+}
+
 void attempt_prepare(struct coordinator *c)
 {
-    parties_ask(c, prepare_send, home_decide);
+    round_begin(c, c->attempt.is_staged ? on_staged : home_decide);
+    parties_ask(c, prepare_send);
+    round_end(c);
 }
 
 /* ---- T10: reservations ----------------------------------------------------------------------- */
@@ -279,7 +327,10 @@ void attempt_prepare(struct coordinator *c)
 static void attempt_run(struct coordinator *c)
 {
     if (c->only_reads) {
-        parties_ask(c, read_send, read_verify);
+        round_begin(c, read_verify);
+        parties_ask(c, read_send);
+        looks_send(c);
+        round_end(c);
     } else {
         home_begin(c);
     }
@@ -301,6 +352,15 @@ static void turn_pass(struct party *party)
     }
 }
 
+static void reserving_fail(struct coordinator *c)
+{
+    if (c->only_reads) {
+        attempt_fail(c);
+    } else {
+        home_decide(c); /* an earlier attempt may be the cause */
+    }
+}
+
 static void on_reserved(struct message *m, int rc)
 {
     struct party *party = (struct party *)m;
@@ -310,11 +370,7 @@ static void on_reserved(struct message *m, int rc)
         turn_pass(party);
     }
     if (c->attempt.trouble != TROUBLE_NONE) {
-        if (c->only_reads) {
-            attempt_fail(c);
-        } else {
-            home_decide(c); /* an earlier attempt may be the cause */
-        }
+        reserving_fail(c);
     } else if (party + 1 < c->attempt.parties + c->attempt.party_count) {
         reserve_send(party + 1);
     } else {
@@ -335,23 +391,41 @@ static void reserve_send(struct party *party)
     message_send(c->route.svc, &party->message, on_reserved);
 }
 
+static int reserves(const struct coordinator *c)
+{
+    return c->collision_count > 0 || c->keep_ms != 0;
+}
+
+void attempt_reserve(struct coordinator *c)
+{
+    if (c->attempt.trouble != TROUBLE_NONE) {
+        reserving_fail(c);
+    } else if (reserves(c) && c->attempt.party_count > 0) {
+        reserve_send(c->attempt.parties);
+    } else {
+        attempt_run(c);
+    }
+}
+
 static void attempt_begin(struct coordinator *c)
 {
-    int reserves = c->collision_count > 0 || c->keep_ms != 0;
-
     plan_make(c);
     if (c->only_reads && transaction_bar(c) != NULL) { /* a home first looks for a retry */
         trouble_note(c, TROUBLE_STALE);
     }
     if (c->attempt.trouble != TROUBLE_NONE) {
         attempt_fail(c);
-    } else if (reserves) {
+        return;
+    }
+    if (reserves(c)) {
         /* The end of the former reservation may still be on its way. */
         c->reservation = c->keep_ms != 0 ? c->reservation : ~c->attempt.id | 1;
         c->is_reserved = 1;
-        reserve_send(c->attempt.parties);
+    }
+    if (c->query_count > 0) {
+        anchors_reserve(c);
     } else {
-        attempt_run(c);
+        attempt_reserve(c);
     }
 }
 

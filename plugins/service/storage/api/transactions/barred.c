@@ -62,7 +62,7 @@ const char *transaction_bar(const struct coordinator *c)
 
 enum trouble decision_trouble(const struct coordinator *c, const struct partition *home)
 {
-    if (c->attempt.party_count == 1) {
+    if (!attempt_is_spread(&c->attempt)) {
         return TROUBLE_NONE;
     }
     if (transaction_bar(c) != NULL) {

@@ -181,7 +181,7 @@ static int recall(struct coordinator *c, const struct table *t, struct partition
 
 static uint32_t acks_of(const struct coordinator *c)
 {
-    return c->is_dated ? 2 : c->b->acks;
+    return c->is_dated || c->attempt.is_staged ? 2 : c->b->acks;
 }
 
 /* Keeps the draft, or undoes it after an error. c->outcome is the response. */
@@ -261,7 +261,7 @@ static struct origin origin_of(const struct attempt *a, struct partition *p, uin
 {
     struct origin origin = {now_ms, a->id, change_count_of(a, a->home->to.first_id, at_home), 0};
 
-    if (a->party_count > 1) {
+    if (attempt_is_spread(a)) {
         uint64_t floor_ms = partition_floor(p);
 
         origin.time_ms = a->floor_ms > floor_ms ? a->floor_ms : floor_ms;
@@ -316,11 +316,11 @@ static int draft_complete(struct coordinator *c, struct partition *p, const stru
     if (c->outcome.failed) {
         return KVS_ENOMEM;
     }
-    if (c->is_dated) {
+    if (c->is_dated || a->is_staged) {
         origin = origin_of(a, p, draft_count(p, d), kvs_now_ms(c->route.svc->host));
         rc = draft_date(p, d, &origin);
     }
-    return rc == 0 && a->party_count > 1 ? decision_write(c, p, d, &origin) : rc;
+    return rc == 0 && attempt_is_spread(a) ? decision_write(c, p, d, &origin) : rc;
 }
 
 static void results_keep(struct coordinator *c, struct execution *x)
@@ -366,6 +366,9 @@ static void home_execute(struct coordinator *c, const struct table *t, struct pa
     execution_fini(&x, s);
     admit_end(s, &c->ticket);
     if (rc == STEP_COLLIDED) {
+        trouble_note(c, TROUBLE_COLLISION);
+    }
+    if (rc == STEP_MUST_LOOK) { /* an index has become unique since the plan was made */
         trouble_note(c, TROUBLE_COLLISION);
     }
     if (a->trouble == TROUBLE_FAILURE) {
@@ -433,7 +436,8 @@ void home_decide(struct coordinator *c)
     if (p == NULL || recall(c, t, p)) {
         return;
     }
-    if (a->trouble == TROUBLE_NONE && a->party_count > 1 && !partition_attempt_is_open(p, a->id)) {
+    if (a->trouble == TROUBLE_NONE && attempt_is_spread(a) &&
+        !partition_attempt_is_open(p, a->id)) {
         trouble_note(c, TROUBLE_STALE);
     }
     if (a->trouble == TROUBLE_NONE) {
@@ -463,7 +467,7 @@ void home_begin(struct coordinator *c)
     struct partition *p;
     int rc;
 
-    if (a->party_count == 1) {
+    if (!attempt_is_spread(a)) {
         home_decide(c);
         return;
     }

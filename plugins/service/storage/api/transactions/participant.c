@@ -4,24 +4,9 @@
 #include "api/transactions/transactions.h"
 #include "kvs/levels.h"
 
-struct step {
-    struct route route; /* must be first */
-    struct step_head head;
-    struct kvs_reader in; /* what follows the head */
-    struct preparation preparation;
-    struct write_op *ops; /* NULL until they are read */
-    uint32_t count;
-    uint64_t max_bytes;
-    struct hold_wait wait;
-    struct ticket ticket;
-    struct write_batch wb;   /* with which the reply waits */
-    struct partition *voter; /* it adds its floor to the reply; or NULL */
-    struct kvs_buf reply;
-};
-
 /* ---- replies --------------------------------------------------------------------------------- */
 
-static void reply_begin(struct step *st, enum reply reply)
+void reply_begin(struct step *st, enum reply reply)
 {
     kvs_buf_init(&st->reply, st->route.svc->host, &transaction_memory);
     kvs_buf_u8(&st->reply, (uint8_t)reply);
@@ -29,18 +14,20 @@ static void reply_begin(struct step *st, enum reply reply)
 
 static void reply_send(struct step *st)
 {
+    kvs_reserve_anyway(st->route.svc->host, &st->memory, 0);
     kvs_respond_buf(st->route.req, 200, "application/octet-stream", &st->reply);
     kvs_complete(st->route.svc->host, st->route.req);
 }
 
-static void reply_only(struct step *st, enum reply reply)
+void reply_only(struct step *st, enum reply reply)
 {
     reply_begin(st, reply);
     reply_send(st);
 }
 
-static void step_refuse(struct step *st, int rc, int from_callback)
+void step_refuse(struct step *st, int rc, int from_callback)
 {
+    kvs_reserve_anyway(st->route.svc->host, &st->memory, 0);
     kvs_buf_fini(&st->reply);
     answer_write_failed(st->route.svc, st->route.req, rc, from_callback);
 }
@@ -59,9 +46,8 @@ static void on_settled(struct write_batch *wb, int rc)
     reply_send(st);
 }
 
-/* Sends the reply when `await` allows it. */
-static void reply_after(struct step *st, struct partition *p,
-                        int (*await)(struct partition *p, struct write_batch *wb))
+void reply_after(struct step *st, struct partition *p,
+                 int (*await)(struct partition *p, struct write_batch *wb))
 {
     int rc;
 
@@ -91,7 +77,7 @@ static int operations_read(struct step *st)
     struct kvs_request *req = st->route.req;
     struct kvs_reader *in = &st->in;
     struct preparation *prep = &st->preparation;
-    int is_prepare = st->head.kind == STEP_PREPARE;
+    int is_prepare = st->head.kind != STEP_READ;
 
     if (st->ops != NULL) {
         return 1;
@@ -133,16 +119,45 @@ static void votes_put(struct step *st)
     kvs_buf_fini(&votes);
 }
 
+static void takings_put(struct step *st, const struct takings *k)
+{
+    struct kvs_buf b;
+
+    kvs_buf_init(&b, st->route.svc->host, &transaction_memory);
+    for (uint32_t i = 0; i < k->count; i++) {
+        kvs_buf_varint(&b, k->all[i].op);
+        kvs_buf_u8(&b, (uint8_t)k->all[i].is_new);
+        kvs_buf_sized(&b, k->all[i].value);
+    }
+    kvs_buf_sized(&st->reply, kvs_buf_slice(&b));
+    st->reply.failed |= b.failed;
+    kvs_buf_fini(&b);
+}
+
+static enum reply reply_of(int rc)
+{
+    switch (rc) {
+    case 0:
+        return REPLY_DONE;
+    case STEP_FAILED:
+        return REPLY_FAILED;
+    case STEP_MUST_LOOK: /* the coordinator does not know of a unique index yet */
+        return REPLY_STALE;
+    default:
+        return REPLY_NO;
+    }
+}
+
 /* Replies with what partition_prepare or partition_observe has returned. */
 static void execution_tell(struct step *st, const struct table *t, struct partition *p,
                            struct execution *x, int rc)
 {
     struct storage *s = st->route.svc;
-    int has_voted = rc == 0 && st->head.kind == STEP_PREPARE;
+    int has_voted = rc == 0 && st->head.kind != STEP_READ;
     int tells_since = (st->head.flags & STEP_TELLS_SINCE) != 0;
     struct failure failure;
 
-    reply_begin(st, rc == 0 ? REPLY_DONE : rc == STEP_FAILED ? REPLY_FAILED : REPLY_NO);
+    reply_begin(st, reply_of(rc));
     if (has_voted) {
         votes_put(st);
         st->voter = p;
@@ -152,6 +167,9 @@ static void execution_tell(struct step *st, const struct table *t, struct partit
 
         result_put(&st->reply, &x->arena, op,
                    tells_since ? position_members(&x->arena, &st->head.to, p, op) : NULL);
+    }
+    if (rc == 0 && x->wb.takings != NULL) {
+        takings_put(st, x->wb.takings);
     }
     if (rc == STEP_COLLIDED && partition_has_rival(p, st->head.reservation, st->ops, st->count)) {
         kvs_buf_u8(&st->reply, 1);
@@ -163,7 +181,7 @@ static void execution_tell(struct step *st, const struct table *t, struct partit
     execution_fini(x, s);
     if (rc < 0) {
         step_refuse(st, rc, 0);
-    } else if (rc == STEP_COLLIDED) {
+    } else if (rc == STEP_COLLIDED || rc == STEP_MUST_LOOK) {
         reply_send(st);
     } else {
         reply_after(st, p, has_voted ? partition_await_commit : partition_await_reads);
@@ -196,6 +214,7 @@ static void intents_try(struct step *st, const struct table *t, struct partition
     /* Until it is applied, the data is in the intent, too. */
     enum verdict verdict = admit(s, &st->ticket, 2 * size, &st->route.req->task);
     struct execution x;
+    struct takings takings = {.arena = &x.arena};
     int rc;
 
     if (verdict == WAIT) {
@@ -203,6 +222,7 @@ static void intents_try(struct step *st, const struct table *t, struct partition
     }
     execution_init(&x, s, st->ops, st->count, st->max_bytes, has_precedence(st));
     x.wb.verdict = verdict;
+    x.wb.takings = st->head.kind == STEP_STAGE ? &takings : NULL;
     prep->wb = &x.wb;
     prep->attempt = st->head.attempt;
     prep->reservation = st->head.reservation;
@@ -279,6 +299,17 @@ static void step_reserve(struct step *st, struct partition *p)
     }
 }
 
+static void step_try(struct step *st, struct partition *p)
+{
+    if (partition_reserve(p, &st->wait, st->head.reservation, st->in.rest, NULL) == TURN_NOW) {
+        reply_only(st, REPLY_DONE);
+        return;
+    }
+    reply_begin(st, REPLY_NO);
+    kvs_buf_u8(&st->reply, 1);
+    reply_send(st);
+}
+
 static void step_apply(struct step *st, struct partition *p)
 {
     struct kvs_reader *in = &st->in;
@@ -313,7 +344,7 @@ static void step_abort(struct step *st, struct partition *p)
         return;
     }
     partition_release(p, st->head.attempt, 0);
-    partition_release(p, st->head.reservation, 0);
+    partition_release(p, st->head.reservation, st->head.keep_ms);
     (void)partition_abort(p, st->head.attempt); /* otherwise the partition asks the home */
     reply_only(st, REPLY_DONE);
 }
@@ -328,8 +359,20 @@ static void step_ask(struct step *st, struct partition *p)
     reply_after(st, p, partition_await_log);
 }
 
+static void step_locate(struct step *st, struct partition *p)
+{
+    reply_begin(st, REPLY_DONE);
+    position_put(&st->reply, p);
+    reply_send(st);
+}
+
 static void step_run(struct route *r, const struct table *t, struct partition *p)
 {
+    static void (*const STEPS[])(struct step * st, struct partition * p) = {
+        [STEP_RESERVE] = step_reserve, [STEP_VERIFY] = step_verify, [STEP_APPLY] = step_apply,
+        [STEP_ABORT] = step_abort,     [STEP_ASK] = step_ask,       [STEP_LOCATE] = step_locate,
+        [STEP_TRY] = step_try,         [STEP_LOOK] = step_look,     [STEP_AGAIN] = step_look_again,
+        [STEP_SEEK] = step_seek};
     struct step *st = (struct step *)r;
     enum step_kind kind = st->head.kind;
 
@@ -337,24 +380,10 @@ static void step_run(struct route *r, const struct table *t, struct partition *p
         reply_only(st, REPLY_STALE);
     } else if (partition_role(p) != PARTITION_LEADER) {
         answer_no_leader(r->svc, r->req, why_not_led(r, UNCONFIRMED));
-    } else if (kind == STEP_PREPARE || kind == STEP_READ) {
-        if (operations_read(st)) {
-            (kind == STEP_PREPARE ? step_prepare : step_read)(st, t, p);
-        }
-    } else if (kind == STEP_RESERVE) {
-        step_reserve(st, p);
-    } else if (kind == STEP_VERIFY) {
-        step_verify(st, p);
-    } else if (kind == STEP_APPLY) {
-        step_apply(st, p);
-    } else if (kind == STEP_ABORT) {
-        step_abort(st, p);
-    } else if (kind == STEP_LOCATE) {
-        reply_begin(st, REPLY_DONE);
-        position_put(&st->reply, p);
-        reply_send(st);
-    } else {
-        step_ask(st, p);
+    } else if (STEPS[kind] != NULL) {
+        STEPS[kind](st, p);
+    } else if (operations_read(st)) {
+        (kind == STEP_READ ? step_read : step_prepare)(st, t, p);
     }
 }
 
@@ -369,6 +398,7 @@ void transactions_step(void *self, struct kvs_request *req)
         return;
     }
     st->route = (struct route){.svc = s, .req = req, .run = step_run, .is_unnamed = 1};
+    st->memory.use = KVS_FOR_OUTPUT;
     st->in = kvs_read_begin(req->body);
     st->head = head_take(&st->in);
     t = map_table_of_lineage(loop_here(s)->map, to->first_id);

@@ -20,13 +20,18 @@ static struct kvs_slice text_keep(struct coordinator *c, struct kvs_slice text)
 
 void trouble_fail(struct coordinator *c, const struct party *party, struct failure failure)
 {
+    failure.index = party->places[failure.index].index;
+    trouble_fail_at(c, failure);
+}
+
+void trouble_fail_at(struct coordinator *c, struct failure failure)
+{
     struct attempt *a = &c->attempt;
 
     if (failure.result == WRITE_BUSY) {
         trouble_note(c, TROUBLE_NO_ROOM);
         return;
     }
-    failure.index = party->places[failure.index].index;
     if (a->trouble != TROUBLE_FAILURE || failure.index < a->failure.index) {
         a->failure = failure;
         a->failure.detail = text_keep(c, failure.detail);
@@ -34,7 +39,7 @@ void trouble_fail(struct coordinator *c, const struct party *party, struct failu
     trouble_note(c, TROUBLE_FAILURE);
 }
 
-static void trouble_problem(struct coordinator *c, struct kvs_problem problem, const char *detail)
+void trouble_problem(struct coordinator *c, struct kvs_problem problem, const char *detail)
 {
     c->attempt.problem = problem;
     c->attempt.problem.outcome = KVS_OUTCOME_NOT_APPLIED;
@@ -102,69 +107,108 @@ static int share_partition(const struct place *a, const struct place *b)
     return a->first_id == b->first_id && a->partition == b->partition;
 }
 
-/* NULL if it is no longer what the request has named, or is frozen. */
-static const struct table *table_of(const struct map *m, const struct named_table *named)
+const struct table *plan_table(const struct coordinator *c, uint32_t operation)
 {
+    const struct named_table *named = c->b->ops[operation].table;
+    const struct map *m = loop_here(c->route.svc)->map;
     const struct table *t = m == NULL ? NULL : map_table_by_name(m, named->name);
 
     return t != NULL && t->naming == named->naming && !t->limits.is_frozen ? t : NULL;
 }
 
-static int places_fill(const struct coordinator *c, const struct map *m, struct place *places)
+static int may_take_values(const struct table *t, const struct write_op *op)
+{
+    if (op->kind != WRITE_PUT && op->kind != WRITE_PATCH && op->kind != WRITE_ADD) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < t->secondary_count; i++) {
+        if (t->secondaries[i].unique != UNIQUE_NOT) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Each operation that is no query gets a place. Returns 0 if a table has changed. */
+static int places_fill(struct coordinator *c, struct place *places)
 {
     const struct batch_request *b = c->b;
     const struct table *t = NULL;
+    struct place *at = places;
 
+    c->attempt.is_staged = !c->only_reads && c->query_count > 0;
     for (uint32_t i = 0; i < b->count; i++) {
         const struct operation *o = &b->ops[i];
 
-        t = i > 0 && o->table == o[-1].table ? t : table_of(m, o->table);
+        t = i > 0 && o->table == o[-1].table ? t : plan_table(c, i);
         if (t == NULL) {
             return 0;
         }
-        places[i] = (struct place){i, t->first_id, table_partition(t, placing_key(&o->op)),
+        if (!o->is_query) {
+            *at++ = (struct place){i, t->first_id, table_partition(t, placing_key(&o->op)),
                                    placing_key(&o->op)};
-        if (c->only_reads || share_partition(&places[i], &places[0])) {
-            places[i].partition_key = kvs_slice("", 0);
+            c->attempt.is_staged |= (uint32_t)may_take_values(t, &o->op);
+        }
+    }
+    while (!c->attempt.is_staged && at-- > places) {
+        if (c->only_reads || share_partition(at, places)) {
+            at->partition_key = kvs_slice("", 0);
         }
     }
     return 1;
 }
 
-static void party_init(struct coordinator *c, const struct map *m, const struct place *first)
+struct party party_make(struct coordinator *c, const struct table *t, uint32_t partition)
+{
+    struct party party = {.c = c, .to = address_of(t, partition)};
+
+    party.to.naming = t->naming;
+    if (owner_of(loop_here(c->route.svc)->map, t, partition) == OWNER_NONE) {
+        trouble_note(c, TROUBLE_STALE);
+    }
+    return party;
+}
+
+static void party_add(struct coordinator *c, const struct place *first)
 {
     struct attempt *a = &c->attempt;
-    const struct table *t = table_of(m, c->b->ops[first->index].table);
+    const struct table *t = plan_table(c, first->index);
     struct party *party = &a->parties[a->party_count++];
 
     KVS_ASSERT(c->route.svc->host, t != NULL);
-    *party = (struct party){.c = c,
-                            .to = address_of(t, first->partition),
-                            .places = first,
-                            .first_vote = a->vote_count,
-                            .may_hold = c->is_reserved};
-    party->to.naming = t->naming;
-    if (first->index == 0 && !c->only_reads) {
-        a->home = party;
-    }
-    if (owner_of(m, t, first->partition) == OWNER_NONE) {
-        trouble_note(c, TROUBLE_STALE);
-    }
+    *party = party_make(c, t, first->partition);
+    party->places = first;
+    party->first_vote = a->vote_count;
+    party->may_hold = c->is_reserved;
 }
 
-static void parties_fill(struct coordinator *c, const struct map *m, const struct place *places)
+static void home_choose(struct coordinator *c, struct party *party)
 {
     struct attempt *a = &c->attempt;
 
-    for (const struct place *at = places; at < places + c->b->count; at++) {
+    a->home = party;
+    if (a->is_staged) {
+        a->home = kvs_arena_xcalloc(&a->arena, sizeof *a->home);
+        *a->home = (struct party){.c = c, .to = party->to};
+    }
+}
+
+static void parties_fill(struct coordinator *c, const struct place *places, uint32_t count)
+{
+    struct attempt *a = &c->attempt;
+
+    for (const struct place *at = places; at < places + count; at++) {
         int is_first = at == places || !share_partition(at, at - 1);
         struct party *party;
 
         if (is_first) {
-            party_init(c, m, at);
+            party_add(c, at);
         }
         party = &a->parties[a->party_count - 1];
         party->count++;
+        if (at->index == c->first && !c->only_reads) {
+            home_choose(c, party);
+        }
         if (at->partition_key.len > 0 &&
             (is_first || !kvs_slice_eq(at->partition_key, at[-1].partition_key))) {
             party->vote_count++;
@@ -183,11 +227,15 @@ static uint32_t party_count_of(const struct place *places, uint32_t count)
     return party_count;
 }
 
-static void *plan_alloc(struct coordinator *c, size_t size)
+void *plan_alloc(struct coordinator *c, size_t size)
 {
     uint64_t parsed_bytes = 2 * c->b->req->body.len + c->b->count * sizeof *c->b->ops;
+    void *room = kvs_arena_reserve(&c->attempt.arena, size, parsed_bytes);
 
-    return kvs_arena_reserve(&c->attempt.arena, size, parsed_bytes);
+    if (room == NULL) {
+        trouble_code(c, KVS_ENOMEM);
+    }
+    return room;
 }
 
 /* Their execution changes them. */
@@ -196,11 +244,7 @@ static void home_ops_copy(struct coordinator *c)
     struct attempt *a = &c->attempt;
 
     a->home_ops = plan_alloc(c, a->home->count * sizeof *a->home_ops);
-    if (a->home_ops == NULL) {
-        trouble_code(c, KVS_ENOMEM);
-        return;
-    }
-    for (uint32_t i = 0; i < a->home->count; i++) {
+    for (uint32_t i = 0; a->home_ops != NULL && i < a->home->count; i++) {
         a->home_ops[i] = c->b->ops[a->home->places[i].index].op;
     }
 }
@@ -208,33 +252,33 @@ static void home_ops_copy(struct coordinator *c)
 void plan_make(struct coordinator *c)
 {
     struct storage *s = c->route.svc;
-    const struct map *m = loop_here(s)->map;
     struct attempt *a = &c->attempt;
-    uint32_t count = c->b->count;
+    uint32_t count = c->b->count, place_count = count - c->query_count;
     struct place *places;
 
-    *a = (struct attempt){.memory.use = KVS_FOR_OUTPUT};
-    s->host->random(s->host->ctx, &a->id, sizeof a->id);
-    a->id |= 1;
+    *a = (struct attempt){.memory.use = KVS_FOR_OUTPUT, .takings.arena = &a->arena};
     kvs_arena_init(&a->arena, s->host, NULL, 0);
     places = plan_alloc(c, count * sizeof *places);
-    if (places != NULL && !places_fill(c, m, places)) {
+    if (places != NULL && !places_fill(c, places)) {
         trouble_note(c, TROUBLE_STALE);
+    }
+    a->id = a->is_staged ? looker_id(s->host, c->collision_count) : attempt_id(s->host);
+    if (places == NULL || a->trouble != TROUBLE_NONE) {
         return;
     }
-    if (places != NULL) {
-        qsort(places, count, sizeof *places, place_compare);
-        a->parties = plan_alloc(c, party_count_of(places, count) * sizeof *a->parties);
-        a->results = plan_alloc(c, count * sizeof *a->results);
-        a->votes = plan_alloc(c, count * sizeof *a->votes);
-    }
+    qsort(places, place_count, sizeof *places, place_compare);
+    a->parties = plan_alloc(c, party_count_of(places, place_count) * sizeof *a->parties);
+    a->results = plan_alloc(c, count * sizeof *a->results);
+    a->votes = plan_alloc(c, count * sizeof *a->votes);
     if (a->parties == NULL || a->results == NULL || a->votes == NULL) {
-        trouble_code(c, KVS_ENOMEM);
         return;
     }
-    parties_fill(c, m, places);
-    if (a->home != NULL) {
+    parties_fill(c, places, place_count);
+    if (a->home != NULL && !a->is_staged) {
         home_ops_copy(c);
+    }
+    if (c->query_count > 0) {
+        looks_plan(c);
     }
 }
 
@@ -246,26 +290,35 @@ void plan_end(struct coordinator *c)
 
 /* ---- replies --------------------------------------------------------------------------------- */
 
-void party_results_take(struct party *party, struct kvs_reader *in)
+struct kvs_slice reply_keep(struct coordinator *c, struct kvs_slice bytes)
 {
-    struct coordinator *c = party->c;
     struct attempt *a = &c->attempt;
-    struct kvs_reader copy;
+    const char *copy = NULL;
 
     /* They are in memory twice, since they are joined. */
-    if (!share_reserve(c->route.svc->host, &a->memory,
-                       c->precedence.is_held ? NULL : &a->reserved_bytes,
-                       a->memory.bytes + 2 * in->rest.len, a->party_count == 1) ||
-        (in->rest.ptr = kvs_arena_strdup(&a->arena, in->rest)) == NULL) {
+    if (share_reserve(c->route.svc->host, &a->memory,
+                      c->precedence.is_held ? NULL : &a->reserved_bytes,
+                      a->memory.bytes + 2 * bytes.len, a->party_count == 1 && a->look_count == 0)) {
+        copy = kvs_arena_strdup(&a->arena, bytes);
+    }
+    if (copy == NULL) {
         trouble_code(c, KVS_ENOMEM);
+    }
+    return kvs_slice(copy, copy == NULL ? 0 : bytes.len);
+}
+
+void party_results_take(struct party *party, struct kvs_reader *in)
+{
+    struct attempt *a = &party->c->attempt;
+
+    in->rest = reply_keep(party->c, in->rest);
+    if (in->rest.ptr == NULL) {
         kvs_read_fail(in);
         return;
     }
-    copy = *in;
     for (uint32_t i = 0; i < party->count; i++) {
-        a->results[party->places[i].index] = kvs_read_sized(&copy);
+        a->results[party->places[i].index] = kvs_read_sized(in);
     }
-    *in = copy;
 }
 
 static void votes_take(struct party *party, struct kvs_reader *in)
@@ -288,15 +341,22 @@ static void votes_take(struct party *party, struct kvs_reader *in)
 static void done_take(struct party *party, enum step_kind kind, struct kvs_reader *in)
 {
     struct attempt *a = &party->c->attempt;
+    int is_vote = kind == STEP_PREPARE || kind == STEP_STAGE;
     uint64_t floor_ms;
 
-    if (kind == STEP_PREPARE) {
+    if (kind == STEP_LOOK) {
+        look_take((struct look *)party, in);
+    }
+    if (is_vote) {
         votes_take(party, in);
     }
-    if (kind == STEP_PREPARE || kind == STEP_READ) {
+    if (is_vote || kind == STEP_READ) {
         party_results_take(party, in);
     }
-    if (kind == STEP_PREPARE) {
+    if (kind == STEP_STAGE) {
+        values_take(party, in);
+    }
+    if (is_vote) {
         floor_ms = kvs_read_u64(in);
         a->floor_ms = floor_ms > a->floor_ms ? floor_ms : a->floor_ms;
     }

@@ -9,7 +9,7 @@
 
 /* ---- checks ---------------------------------------------------------------------------------- */
 
-static int refuse_operation(struct batch_request *b, uint32_t index, const char *detail)
+int refuse_operation(struct batch_request *b, uint32_t index, const char *detail)
 {
     problem_at(b->req,
                &(struct kvs_problem){
@@ -29,7 +29,7 @@ static int answer_invalid(struct batch_request *b)
         }
         if (!may_write && !op_only_reads(&b->ops[i].op)) {
             return refuse_operation(b, i,
-                                    "a consistent read takes only gets and checks: send a "
+                                    "a consistent read takes only gets, checks and queries: send a "
                                     "transaction with writes to POST /v1/transactions");
         }
     }
@@ -144,13 +144,33 @@ static int answer_unsupported(struct batch_request *b)
     return 0;
 }
 
+/* U9: the writes of a transaction with a query go into intents, which Redis commands would wait for. */
+static int answer_unstageable(const struct coordinator *c)
+{
+    struct batch_request *b = c->b;
+
+    for (uint32_t i = 0; c->query_count > 0 && !c->only_reads && i < b->count; i++) {
+        const struct table *t = table_of(b, &b->ops[i]);
+
+        if (t->limits.is_database || t->limits.slot_ranges != 0) {
+            kvs_refuse(b->req, 501, "not_supported",
+                       "table '%s' is a Redis database, so a transaction that uses it cannot both "
+                       "query and write",
+                       t->name);
+            kvs_complete(b->svc->host, b->req);
+            return 1;
+        }
+    }
+    return 0;
+}
+
 static int answer_unfit(struct batch_request *b, int is_dated)
 {
     const struct table *t = NULL;
 
     for (struct operation *o = b->ops; o < b->ops + b->count; o++) {
         t = o > b->ops && o->table == o[-1].table ? t : table_of(b, o);
-        if (answer_barred(b->svc, b->req, t, &o->op)) {
+        if (!o->is_query && answer_barred(b->svc, b->req, t, &o->op)) {
             return 1;
         }
     }
@@ -172,8 +192,10 @@ static struct coordinator *coordinator_new(struct batch_request *b)
 
     c->route = (struct route){.svc = b->svc, .req = b->req, .is_unnamed = 1, .run = on_arrival};
     c->b = b;
-    c->name = (struct request_name){b->id.key, b->id.hash, placing_key(&b->ops[0].op)};
-    c->is_dated = (uint32_t)is_dated(b);
+    while (c->first + 1 < b->count && b->ops[c->first].is_query) {
+        c->first++;
+    }
+    c->name = (struct request_name){b->id.key, b->id.hash, placing_key(&b->ops[c->first].op)};
     c->only_reads = 1;
     for (uint32_t i = 0; i < b->count; i++) {
         c->only_reads &= (uint32_t)op_only_reads(&b->ops[i].op);
@@ -181,9 +203,13 @@ static struct coordinator *coordinator_new(struct batch_request *b)
     return c;
 }
 
-/* `t` is the table of the first operation. */
+/* `t` is the table of the home. */
 static void coordinator_begin(struct coordinator *c, const struct table *t)
 {
+    if (!queries_read(c) || answer_unstageable(c)) {
+        return;
+    }
+    c->is_dated = (uint32_t)is_dated(c->b);
     if (answer_unfit(c->b, c->is_dated && !c->only_reads)) {
         return;
     }
@@ -216,17 +242,18 @@ static struct kvs_arg arg_of(const struct kvs_request *req, uint32_t i)
 static void transaction_go(struct batch_request *b)
 {
     struct kvs_request *req = b->req;
-    const struct table *t = table_of(b, &b->ops[0]);
     struct kvs_slice key = arg_of(req, TRANSACTION_IDEMPOTENCY_KEY).text;
     struct kvs_slice reservation = arg_of(req, TRANSACTION_RESERVATION).text;
     struct kvs_arg acks = arg_of(req, TRANSACTION_ACKS);
+    const struct table *t;
     struct coordinator *c;
 
     if (key.ptr != NULL) {
         b->id = (struct idempotency){.key = key, .hash = batch_hash(b, TRANSACTION_SEED)};
     }
-    b->acks = acks.text.ptr != NULL ? (uint32_t)acks.u : t->acks;
     c = coordinator_new(b);
+    t = table_of(b, &b->ops[c->first]);
+    b->acks = acks.text.ptr != NULL ? (uint32_t)acks.u : t->acks;
     c->reservation = reservation.ptr == NULL ? 0 : kvs_hash64(reservation, 0) | 1;
     c->is_reserved = reservation.ptr != NULL;
     c->keep_ms = (uint32_t)arg_of(req, TRANSACTION_RESERVE).u;

@@ -1,17 +1,22 @@
 /* SPDX-License-Identifier: MIT
  *
- * Shared by the files for transactions. T1 to T18 are the rules in ../../transactions.md.
+ * Shared by the files for transactions. T1 to T18 are the rules in ../../transactions.md, and U6 to U17 those in ../../rules.md.
  *
  *   request.c      checks a request, and takes it to its home
  *   plan.c         sorts its operations by partition, and collects what the partitions reply
  *   attempt.c      the course of an attempt: reserving, reading, preparing; repeats it
+ *   query.c        parses the queries among the operations
+ *   anchors.c      lets transactions with the same query take turns
+ *   look.c         asks the partitions for the results of queries;  result.c  merges those
+ *   values.c       finds the operations that take a value which is in use
+ *   seek.c         asks the partitions whether values are free, also for plain writes
  *   precedence.c   lets transactions take turns when memory is short
  *   positions.c    adds positions in the logs to the results of a read
  *   home.c         executes the home's operations, decides, and recalls earlier attempts
  *   response.c     results and failures, as they are remembered and as the client gets them
  *   message.c      sends a step to a partition
  *   operations.c   operations in messages, and their execution
- *   participant.c  takes a step
+ *   participant.c  takes a step;  witness.c  takes one that looks
  *   delivery.c     has the intents of a decision applied
  *   barred.c       keeps transactions away during backups, deletions and restores
  *   upkeep.c       finds notes that nobody looks after
@@ -21,6 +26,7 @@
 #define STORAGE_TRANSACTIONS_H
 
 #include "api/batch/batch.h"
+#include "features/transactions/looks.h"
 #include "features/transactions/steps.h"
 
 extern const struct kvs_mem_tag transaction_memory;
@@ -34,6 +40,11 @@ extern const struct kvs_mem_tag transaction_memory;
  *            the first intent, operations
  *   READ     operations. Its attempt is 0 if no VERIFY follows
  *   APPLY    u64 time, u64 tables, u8 whether to remember the versions, votes
+ *   STAGE    like PREPARE
+ *   TRY      like RESERVE
+ *   LOOK     u64 observer or 0, varint max_bytes, varint flags, varint limit, where, select, scope
+ *   AGAIN    u64 observer
+ *   SEEK     u8 whether the partition has the claim, sized values
  *
  * A reply begins with a u8 enum reply. After REPLY_DONE follow:
  *
@@ -41,8 +52,13 @@ extern const struct kvs_mem_tag transaction_memory;
  *   READ     a sized result for each operation
  *   LOCATE   u32 leader epoch, u64 high watermark
  *   APPLY    for each vote, the version of its first record: u32 epoch, u64 offset
+ *   STAGE    like PREPARE, with sized takings before the floor: for each value of a unique index,
+ *            varint operation, u8 whether it is new, sized value
+ *   LOOK     u64 number of examined entries; then for each item, sized position, u32 epoch,
+ *            u64 offset, sized JSON
+ *   SEEK     the sized values that are taken
  *
- * After REPLY_NO to a prepare, a byte follows if partition_has_rival. */
+ * After REPLY_NO to a prepare or a try, a byte follows if partition_has_rival. */
 enum step_kind {
     STEP_RESERVE = 1,
     STEP_PREPARE,
@@ -52,7 +68,19 @@ enum step_kind {
     STEP_ABORT,  /* also ends a read */
     STEP_ASK,    /* T6: is the attempt open or decided? */
     STEP_LOCATE, /* T11: how far is the log committed? */
+    /* These need KVS_LEVEL_RULES. */
+    STEP_STAGE, /* U9: a prepare whose coordinator looks afterwards */
+    STEP_TRY,   /* U11: reserves, unless it would have to wait */
+    STEP_LOOK,  /* U10: what is the result of a query? */
+    STEP_AGAIN, /* U10: is it still the same? */
+    STEP_SEEK,  /* U15: which of these values are taken? */
 };
+
+/* The flags of STEP_LOOK. */
+#define LOOK_COUNTS     1u
+#define LOOK_DESCENDS   2u
+#define LOOK_HAS_ITEMS  4u /* otherwise their JSON is empty, or what a count selects */
+#define LOOK_HAS_VALUES 8u
 
 /* They share a byte with the kind, and need KVS_LEVEL_PRECEDENCE or KVS_LEVEL_POSITIONS. */
 #define STEP_HAS_PRECEDENCE 0x80u /* T18 */
@@ -181,6 +209,72 @@ void deliveries_look(struct loop *l);
 /* Whether the table was deleted, and not only unknown to an outdated map. */
 int lineage_is_gone(const struct map *m, uint32_t first_id);
 
+/* ---- participant.c, witness.c ----------------------------------------------------------------- */
+
+struct step {
+    struct route route; /* must be first */
+    struct step_head head;
+    struct kvs_reader in; /* what follows the head */
+    struct preparation preparation;
+    struct write_op *ops; /* NULL until they are read */
+    uint32_t count;
+    uint64_t max_bytes;
+    struct hold_wait wait;
+    struct ticket ticket;
+    struct write_batch wb;   /* with which the reply waits */
+    struct partition *voter; /* it adds its floor to the reply; or NULL */
+    struct kvs_buf reply;
+    struct kvs_reservation memory; /* of the rows in it */
+};
+
+void reply_begin(struct step *st, enum reply reply);
+void reply_only(struct step *st, enum reply reply);
+/* Sends the reply when `await` allows it. */
+void reply_after(struct step *st, struct partition *p,
+                 int (*await)(struct partition *p, struct write_batch *wb));
+/* Responds with a code of partition_write, and not with the reply. */
+void step_refuse(struct step *st, int rc, int from_callback);
+void step_look(struct step *st, struct partition *p);
+void step_look_again(struct step *st, struct partition *p);
+void step_seek(struct step *st, struct partition *p);
+
+/* ---- seek.c ---------------------------------------------------------------------------------- */
+
+/* What keeps an attempt from succeeding. If there are several, the last one in this list counts. */
+enum trouble {
+    TROUBLE_NONE,
+    TROUBLE_COLLISION,
+    TROUBLE_NO_ROOM,    /* other requests use the memory */
+    TROUBLE_NEW_LEADER, /* only of a seek */
+    TROUBLE_STALE,
+    TROUBLE_ERROR,
+    TROUBLE_FAILURE,
+};
+
+#define NO_PARTITION UINT32_MAX
+
+/* The question to the partitions of a table, which of some values are taken. */
+struct seek {
+    struct storage *svc;
+    uint64_t id;             /* see struct looker */
+    struct takings *takings; /* sorted. Unless there is a trouble, they get their states */
+    uint32_t own;            /* the partition that has their claim, or NO_PARTITION */
+    void (*done)(struct seek *seek);
+    /* The outcome. */
+    enum trouble trouble;
+    struct kvs_problem
+        problem; /* these two are of TROUBLE_ERROR, and in the arena of the takings */
+    const char *detail;
+    uint32_t awaited_count;
+};
+
+/* seek->done may be called before this returns. */
+void seek_begin(struct seek *seek, const struct table *t);
+/* U16: an id for a request that looks. The more often it has collided, the lower is the id. */
+uint64_t looker_id(const struct kvs_host *host, uint32_t collision_count);
+/* An id above all those, for an attempt that never waits while it has intents. */
+uint64_t attempt_id(const struct kvs_host *host);
+
 /* ---- coordinators ---------------------------------------------------------------------------- */
 
 /* An operation in the order of the plan. */
@@ -199,14 +293,36 @@ struct party {
     uint32_t may_hold; /* it may have an intent, an observer or a reservation */
 };
 
-/* What keeps an attempt from succeeding. If there are several, the last one in this list counts. */
-enum trouble {
-    TROUBLE_NONE,
-    TROUBLE_COLLISION,
-    TROUBLE_NO_ROOM, /* other requests use the memory */
-    TROUBLE_STALE,
-    TROUBLE_ERROR,
-    TROUBLE_FAILURE,
+#define QUERY_COUNT_MAX    100u  /* in a transaction */
+#define QUERY_ITEMS_MAX    1000u /* in the result of one */
+#define QUERY_VERSION_SIZE 16u
+#define QUERY_TOO_LARGE                                                                            \
+    "a query in a transaction can examine 10,000 entries, and return 1,000 items or 999 groups: "  \
+    "give it a narrower range, or a limit"
+
+/* An operation `query`. */
+struct asked {
+    uint32_t index; /* of the operation */
+    struct sight sight;
+    uint32_t with_value;
+    struct kvs_slice stats_of, group_by;
+    struct kvs_slice if_version; /* ptr is NULL if it has none */
+    uint32_t is_written;         /* the transaction writes its table */
+};
+
+/* A query in one partition. */
+struct look {
+    struct party party; /* must be first */
+    struct place place;
+    const struct asked *asked;
+    uint64_t examined;
+    struct kvs_slice rows;
+};
+
+/* The partition at which the transactions with some query take turns. */
+struct anchor {
+    struct party party; /* must be first */
+    uint64_t word;
 };
 
 /* All of it begins anew after a collision. */
@@ -215,6 +331,15 @@ struct attempt {
     struct kvs_arena arena;
     struct party *parties, *home; /* [party_count], in the order of T10; a read has no home */
     uint32_t party_count, awaited_count;
+    void (*then)(struct coordinator *c); /* when nothing is awaited any more */
+    /* U9: all its operations go into intents, so that it can look before it decides. Its home has no
+     * operations then, and is not one of the parties. */
+    uint32_t is_staged;
+    struct look *looks;     /* [look_count], in the order of their queries */
+    struct anchor *anchors; /* [anchor_count], in the order of T10 */
+    uint32_t look_count, anchor_count;
+    uint64_t anchor_owner;
+    struct takings takings;
     struct write_op *home_ops;
     struct vote *votes; /* [vote_count] */
     uint32_t vote_count;
@@ -248,6 +373,9 @@ struct coordinator {
     struct batch_request *b;
     struct request_name name;
     uint32_t only_reads;
+    uint32_t first; /* the first operation that is no query, and whose partition is the home */
+    struct asked *queries; /* [query_count] */
+    uint32_t query_count;
     uint32_t is_dated; /* T12: it has several partition keys or tables */
     uint64_t reservation;
     uint32_t keep_ms;
@@ -268,12 +396,35 @@ struct coordinator {
     struct recipient recipient;
 };
 
+/* Whether it has intents, and therefore needs a decision. */
+static inline int attempt_is_spread(const struct attempt *a)
+{
+    return a->party_count > 1 || a->is_staged;
+}
+
+/* Whether a read can use what it has read at once, without a second round. */
+static inline int attempt_reads_once(const struct attempt *a)
+{
+    return a->party_count + a->look_count == 1;
+}
+
 /* plan.c. Begins c->attempt. It has a trouble if a table has changed, or a leader is missing. */
 void plan_make(struct coordinator *c);
 void plan_end(struct coordinator *c);
+/* NULL if it is no longer what the request has named, or is frozen. */
+const struct table *plan_table(const struct coordinator *c, uint32_t operation);
+/* Returns NULL after noting a trouble. */
+void *plan_alloc(struct coordinator *c, size_t size);
+/* A party without operations. It notes a trouble if the partition has no leader. */
+struct party party_make(struct coordinator *c, const struct table *t, uint32_t partition);
+/* Copies a part of a reply. Its ptr is NULL after a trouble. */
+struct kvs_slice reply_keep(struct coordinator *c, struct kvs_slice bytes);
 /* Notes a trouble, unless the attempt has a worse one. */
 void trouble_note(struct coordinator *c, enum trouble trouble);
 void trouble_fail(struct coordinator *c, const struct party *party, struct failure failure);
+/* The same for a failure that has the index of its operation in the request. */
+void trouble_fail_at(struct coordinator *c, struct failure failure);
+void trouble_problem(struct coordinator *c, struct kvs_problem problem, const char *detail);
 /* A code of partition_write, with which nothing was written. */
 void trouble_code(struct coordinator *c, int rc);
 /* Takes the reply to a step, or notes its trouble. Returns whether the step was done. */
@@ -285,6 +436,12 @@ void results_join(const struct coordinator *c, struct kvs_buf *b);
 
 /* attempt.c. Begins the first attempt. */
 void coordinator_run(struct coordinator *c);
+/* A *round* sends steps, and calls `then` when round_end has been called once for the round itself,
+ * and once for each increment of attempt.awaited_count. */
+void round_begin(struct coordinator *c, void (*then)(struct coordinator *c));
+void round_end(struct coordinator *c);
+/* Goes on after the anchors. */
+void attempt_reserve(struct coordinator *c);
 /* Has the other partitions of an open attempt prepare. home_decide follows. */
 void attempt_prepare(struct coordinator *c);
 /* Has the partitions drop what they may have of the attempt, including its reservation. */
@@ -295,6 +452,32 @@ void attempt_fail(struct coordinator *c);
 void coordinator_end(struct coordinator *c);
 /* Gives c->outcome to the client, and ends the coordinator. */
 void coordinator_respond(struct coordinator *c);
+
+/* query.c. Fills c->queries. Returns 0 after it has refused the request. */
+int queries_read(struct coordinator *c);
+/* request.c. Refuses and completes the request. Returns 1. */
+int refuse_operation(struct batch_request *b, uint32_t index, const char *detail);
+
+/* anchors.c. Reserves them, and calls attempt_reserve, perhaps with a trouble. */
+void anchors_reserve(struct coordinator *c);
+/* Releases them after keep_ms, unless that was done before. */
+void anchors_release(struct coordinator *c, uint32_t keep_ms);
+
+/* look.c. Adds the looks to the plan. */
+void looks_plan(struct coordinator *c);
+/* These two send steps of the current round. */
+void looks_send(struct coordinator *c);
+void looks_verify(struct coordinator *c);
+/* Ends the observers that are left. */
+void looks_end(struct coordinator *c);
+void look_take(struct look *look, struct kvs_reader *in);
+/* result.c. Gives the queries their results, or notes the failure of one. */
+void looks_merge(struct coordinator *c);
+
+/* values.c. Reads the takings in the reply of a party. */
+void values_take(struct party *party, struct kvs_reader *in);
+/* Sends steps of the current round, which note the duplicates as failures. */
+void values_seek(struct coordinator *c);
 
 /* precedence.c. Calls `then` later, when the coordinator has precedence or has waited in vain. If
  * it has that already, it only pauses. */

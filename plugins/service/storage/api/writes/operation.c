@@ -14,7 +14,7 @@ static int key_ok(struct kvs_slice key)
 const char *operation_flaw(const struct write_op *op)
 {
     if (op->kind < WRITE_PUT || op->kind > WRITE_CHECK) {
-        return "op must be put, patch, delete, get, touch, add or check";
+        return "op must be put, patch, delete, get, touch, add, check or query";
     }
     if (!key_ok(op->key) || !key_ok(placing_key(op))) {
         return "key and partition_key must be 1 to 1024 bytes long";

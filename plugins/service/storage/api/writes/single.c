@@ -12,6 +12,7 @@ struct write {
     struct write_op op;
     struct ticket ticket;
     struct hold_wait wait;
+    struct search *search;
     struct kvs_slice if_match;
     /* Stored here because the table may be dropped before the response is written. */
     uint64_t max_value_bytes;
@@ -281,9 +282,12 @@ static void write_run(struct route *r, const struct table *t, struct partition *
     w->max_value_bytes = t->limits.max_value_bytes;
     w->wb.cb = on_written;
     if_match(w, p);
-    rc = partition_write(p, &w->wb);
+    rc = write_uniquely(s, t, r->partition, p, &w->wb, &w->search, &r->req->task);
     admit_end(s, &ticket);
-    if (rc != 0) {
+    if (rc == WRITE_MUST_LOOK) {
+        w->ticket = ticket;
+        kvs_step_aside(r->req);
+    } else if (rc != 0) {
         answer_failed(w, rc, 0);
     }
 }

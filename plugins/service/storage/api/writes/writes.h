@@ -4,6 +4,7 @@
  *
  *   operation.c  the rules and defaults of an operation, in whichever form it has come
  *   start.c      the way of a request from its handler to its partitions
+ *   unique.c     a write that has to find out whether its values of unique indexes are free
  *   single.c     the methods put, patch and delete */
 #ifndef STORAGE_WRITES_H
 #define STORAGE_WRITES_H
@@ -52,6 +53,17 @@ static inline uint64_t operation_size(const struct write_op *op)
 
 /* About how much they add until they are committed. A patch makes a whole new value. */
 uint64_t operations_size(struct partition *p, const struct write_op *ops, uint32_t count);
+
+/* ---- unique.c -------------------------------------------------------------------------------- */
+
+struct search;
+
+/* U15: partition_write for a partition that may have unique indexes. After WRITE_MUST_LOOK, `task` is
+ * run later on this loop, and calls this again with the same *search. That begins as NULL, and is
+ * allocated in wb->arena. */
+int write_uniquely(struct storage *s, const struct table *t, uint32_t partition,
+                   struct partition *p, struct write_batch *wb, struct search **search,
+                   struct kvs_task *task);
 
 /* ---- start.c --------------------------------------------------------------------------------- */
 

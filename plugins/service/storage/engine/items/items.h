@@ -131,6 +131,7 @@ struct items {
     uint32_t copied;              /* ITEM_COPIED or 0, for new versions; see features/copy.c */
     uint32_t expiry_dirty;        /* the expiry index lacks entries, because memory ran out */
     uint32_t is_damaged;          /* see recovery/salvage.c */
+    uint32_t has_unique;          /* one of its secondary indexes is unique */
     uint32_t type_count, secondary_count;
 
     uint64_t item_count, key_bytes, value_bytes, tombstones;

@@ -495,6 +495,7 @@ int secondaries_set(struct items *items, const struct secondary_def *defs, uint3
         }
     }
     items->secondary_count = kept;
+    items->has_unique = 0;
     for (uint32_t k = 0; k < count && rc == 0; k++) {
         struct secondary *s = secondary_find(items, defs[k].id);
 
@@ -502,7 +503,9 @@ int secondaries_set(struct items *items, const struct secondary_def *defs, uint3
             rc = secondary_new(items, &defs[k], err);
         } else {
             s->def.is_unchecked = defs[k].is_unchecked;
+            s->def.unique = defs[k].unique;
         }
+        items->has_unique |= defs[k].unique != UNIQUE_NOT;
     }
     items_post(items);
     return rc;

@@ -46,6 +46,7 @@ struct key_visit {
     const struct secondary *only; /* of the indexes with a path, visit only this one; or NULL */
     uint32_t left_out;            /* out: bit i is set if index i could not store a value */
     uint32_t finds_misfit;
+    uint32_t is_partial;  /* set for `fn`: a member of this compound key is missing or null */
     struct misfit misfit; /* out, with finds_misfit: the last of those, if the value is JSON */
 };
 

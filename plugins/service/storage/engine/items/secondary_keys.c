@@ -102,6 +102,7 @@ static int key_pass(struct search *s, struct kvs_slice encoded)
 {
     s->visit->items->work++;
     s->rc = s->visit->fn(s->visit->arg, s->index, encoded);
+    s->visit->is_partial = 0;
     return s->rc;
 }
 
@@ -179,6 +180,8 @@ static int entry_pass(struct members *m)
         }
         if (m->fits[i] == FITS) {
             len += position_of_value(member_type(m, i), key_slice(&m->keys[i]), position + len);
+        } else {
+            m->search->visit->is_partial = 1;
         }
     }
     return key_pass(m->search, kvs_slice(position, len));

@@ -7,8 +7,9 @@
 
 #include "partition.h"
 
-#define STEP_FAILED   1 /* an operation has failed, and nothing is written */
-#define STEP_COLLIDED 2 /* somebody else has an item, and nothing is written */
+#define STEP_FAILED    1 /* an operation has failed, and nothing is written */
+#define STEP_COLLIDED  2 /* somebody else has an item, and nothing is written */
+#define STEP_MUST_LOOK 3 /* U16: it takes a unique value, but wb->takings is NULL */
 
 /* T2: until an intent is applied, the versions in its results have this epoch. Their offset has
  * the number of the intent above 32 bits, and that of the record below. */
@@ -23,7 +24,7 @@ struct draft {
 };
 
 /* Executes the operations of an atomic batch by the rules of a transaction. Unless it returns 0,
- * there is no draft. */
+ * there is no draft. wb->takings gets the values of unique indexes, which nothing has tested yet. */
 int draft_begin(struct partition *p, struct write_batch *wb, struct draft *ret_d);
 void draft_undo(struct partition *p, const struct draft *d);
 

@@ -197,6 +197,10 @@ void holder_unlink(struct partition *p, struct holder *h)
 
 void holder_discard(const struct partition *p, struct holder *h)
 {
+    if (h->arena != NULL) {
+        kvs_arena_fini(h->arena);
+        kvs_free(p->host, &storage_other, h->arena, sizeof *h->arena);
+    }
     kvs_reserve_anyway(p->host, &h->memory, 0);
     kvs_free(p->host, &holds_memory, h, holder_size(h->count));
 }

@@ -21,6 +21,8 @@ enum holder_kind {
     HOLDER_BARRIER,     /* T8: a procedure waits */
     HOLDER_OBSERVER,    /* T9: a read that is not verified yet */
     HOLDER_RELEASE, /* it has found nothing, so it may have overtaken the request that reserves */
+    HOLDER_CLAIM,   /* U15: a plain write wants these values of unique indexes */
+    HOLDER_RANGE,   /* U10: like an observer, for the result of a query */
     HOLDER_KINDS,
 };
 
@@ -43,6 +45,8 @@ struct holder {
     uint64_t due_ns;   /* when it ends; for a note, when the upkeep next looks at it */
     uint64_t until_ms; /* of an observer: the first deadline of its items; 0: one has changed */
     const struct item *note;
+    struct kvs_arena *arena; /* of a range observer, which it frees; or NULL */
+    struct range *range;     /* in that arena */
     struct kvs_task *task;
     struct hold_wait *wait; /* valid as long as `task` is set */
     struct kvs_reservation memory;

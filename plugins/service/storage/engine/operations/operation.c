@@ -117,6 +117,15 @@ static uint32_t commit_version(struct partition *p, struct batch *b, struct writ
         item_discard(&p->items, fresh);
         return WRITE_OVER_MEMORY;
     }
+    if (KVS_UNLIKELY(p->items.has_unique) && v->record.kind == RECORD_PUT &&
+        !p->conf.limits.is_copy) {
+        uint32_t refusal = unique_test(p, op, fresh, arena);
+
+        if (refusal != WRITE_NONE) {
+            item_discard(&p->items, fresh);
+            return refusal;
+        }
+    }
     rc = secondaries_add(&p->items, fresh, op->must_fit ? &misfit : NULL);
     if (rc == 0 && version_apply(&p->items, fresh) != 0) {
         secondaries_remove(&p->items, fresh);
@@ -519,6 +528,7 @@ uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, st
     if (op->unread != NULL && op->kind != WRITE_GET && *op->unread != WRITE_NONE) {
         return *op->unread;
     }
+    op->takings = wb->takings;
     op->must_fit = (op->kind == WRITE_PUT || op->kind == WRITE_PATCH) && !p->conf.limits.is_copy;
     if (op->kind == WRITE_GET) {
         get_count(p, it);

@@ -6,6 +6,7 @@
  *   count.c      counts without a walk
  *   write.c      batches of operations;  operation.c  conditions, limits, new versions
  *   documents.c  filters, patches and selections in operations
+ *   takings.c    the values of unique indexes
  *   apply.c      records that were written before
  *   answers/     remembered responses
  *   holders.c    who holds an item
@@ -115,6 +116,31 @@ uint32_t evaluation_init(struct evaluation *e, struct partition *p, const struct
                          const struct item *it, uint32_t read);
 /* Also copies the detail of a failed patch into the operation. */
 void evaluation_fini(struct evaluation *e, struct write_op *op, struct kvs_arena *arena);
+
+/* ---- takings.c ------------------------------------------------------------------------------- */
+
+struct draft;
+
+/* A result other than 0 ends the visit, and is returned from it. */
+typedef int unique_value_fn(void *arg, struct secondary *s, struct kvs_slice value);
+typedef int owner_fn(const struct partition *p, const struct item *it, const void *arg);
+
+/* Visits the values (struct taking) that a put has in unique indexes. */
+int unique_values_each(struct partition *p, const struct record *put, unique_value_fn *fn,
+                       void *arg);
+uint64_t hold_of_value(struct kvs_slice value);
+/* The first item that has the value and `counts`, even if it has expired; or NULL. */
+const struct item *owner_find(struct partition *p, struct kvs_slice value, uint32_t read,
+                              owner_fn *counts, const void *arg);
+/* Returns WRITE_NONE if the new version may be stored, and otherwise the result of its operation. */
+uint32_t unique_test(struct partition *p, struct write_op *op, const struct item *fresh,
+                     struct kvs_arena *arena);
+/* Precedes the operations of a plain write. Returns 0, WRITE_MUST_LOOK or KVS_ENOMEM. */
+int takings_prepare(struct partition *p, struct write_batch *wb, uint64_t now_ms);
+/* U16: adds the values that the items have at the end of a draft. If k is NULL, it returns
+ * STEP_MUST_LOOK for the first new one. */
+int takings_collect(struct partition *p, const struct write_batch *wb, struct takings *k,
+                    const struct draft *d, uint64_t now_ms);
 
 /* ---- apply.c --------------------------------------------------------------------------------- */
 

@@ -4,6 +4,7 @@
 #include "kvs/method.h"
 #include "operations/draft.h"
 #include "operations/operations.h"
+#include "operations/takings.h"
 
 #define ENTRIES_STEP (256u << 10)
 
@@ -103,6 +104,7 @@ int op_is_refused(const struct write_op *op)
     case WRITE_UNMATCHED:
     case WRITE_PATCH_FAILED:
     case WRITE_TOO_COSTLY:
+    case WRITE_DUPLICATE:
         return 1;
     default:
         return op->result == WRITE_TOO_LARGE && op->kind == WRITE_PATCH;
@@ -514,6 +516,22 @@ void draft_undo(struct partition *p, const struct draft *d)
     roll_back(&p->log, d->leo);
 }
 
+/* U16: a later operation may free a value that an earlier one takes, so none is tested here. */
+static int draft_run(struct partition *p, struct write_batch *wb, const struct draft *d,
+                     uint64_t now_ms)
+{
+    struct takings *takings = wb->takings, deferred = {.stage = TAKINGS_DEFERRED};
+    int rc;
+
+    wb->takings = &deferred;
+    rc = ops_run(p, d->batch, wb, now_ms);
+    wb->takings = takings;
+    if (rc == 0 && p->items.has_unique) {
+        rc = takings_collect(p, wb, takings, d, now_ms);
+    }
+    return rc;
+}
+
 int draft_begin(struct partition *p, struct write_batch *wb, struct draft *ret_d)
 {
     uint64_t begun = p->items.work, now_ms = kvs_now_ms(p->host);
@@ -528,7 +546,7 @@ int draft_begin(struct partition *p, struct write_batch *wb, struct draft *ret_d
         return rc;
     }
     *ret_d = (struct draft){b, p->items.leo, b->buf.len, b->append.count};
-    rc = ops_run(p, b, wb, now_ms);
+    rc = draft_run(p, wb, ret_d, now_ms);
     p->log.written += p->items.work - begun;
     if (rc != 0) {
         draft_undo(p, ret_d);
@@ -577,7 +595,10 @@ int partition_write(struct partition *p, struct write_batch *wb)
     }
     take_some(wb);
     now_ms = kvs_now_ms(p->host);
-    rc = write_open(p, wb, now_ms, &b);
+    if (KVS_UNLIKELY(p->items.has_unique) && wb->takings != NULL) {
+        rc = takings_prepare(p, wb, now_ms);
+    }
+    rc = rc != 0 ? rc : write_open(p, wb, now_ms, &b);
     rc = rc != 0 ? rc : run_ops(p, b, wb, now_ms);
     if (rc == 0) {
         settled_replay(p, wb);

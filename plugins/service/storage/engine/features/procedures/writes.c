@@ -128,6 +128,8 @@ static int write_code(uint32_t result)
     switch (result) {
     case WRITE_TOO_LARGE:
         return KVS_ETOOBIG;
+    case WRITE_FORBIDDEN: /* U16: a procedure cannot wait for a look */
+        return KVS_EACCES;
     case WRITE_NO_SPACE:
         return KVS_ENOSPC;
     default:

@@ -183,6 +183,9 @@ int holds_meet(struct partition *p, const struct item *fresh)
         if (holder_count(p, HOLDER_OBSERVER) > 0) {
             observers_tell(p, hold_of_name(item_name(fresh)));
         }
+        if (holder_count(p, HOLDER_RANGE) > 0) {
+            ranges_tell(p, fresh);
+        }
         return 0;
     }
     note = note_of(fresh);

@@ -7,6 +7,8 @@
  *   draft.c    adds records to a write that can still be undone
  *   steps.c    prepares, applies and removes intents; remembers responses
  *   observe.c  consistent reads
+ *   ranges.c   queries in transactions;  values.c  the owners of unique values
+ *   rivals.c   who is about to change what those two look at
  *   locate.c   since when an item is unchanged
  *   times.c    the times of transactions;  pauses.c  pauses for backups */
 #ifndef STORAGE_TRANSACTIONS_PRIVATE_H
@@ -14,6 +16,7 @@
 
 #include "features/features_private.h"
 #include "features/transactions/holds.h"
+#include "features/transactions/looks.h"
 #include "features/transactions/steps.h"
 #include "operations/holders.h"
 
@@ -21,6 +24,30 @@
 
 /* Frees a holder, and gives those that have waited for it their turn. */
 void holder_end(struct partition *p, struct holder *h);
+
+/* Has the task posted when this intent or claim has ended. */
+enum hold_turn reader_wait(struct partition *p, struct hold_wait *w, const struct holder *intent,
+                           struct kvs_task *task);
+
+/* ---- rivals.c, ranges.c ---------------------------------------------------------------------- */
+
+/* Whether an intent's record matters to a look. */
+typedef int record_fn(struct partition *p, const struct record *r, void *arg);
+
+/* The rival that decides what the looker does: one with a lower id, if there is any. Either may be
+ * NULL. */
+const struct holder *rival_choose(const struct looker *who, const struct holder *a,
+                                  const struct holder *b);
+/* Such a rival among the intents of others that have a record which matters; or NULL. */
+const struct holder *rival_find(struct partition *p, const struct looker *who, record_fn *matters,
+                                void *arg);
+/* Such a rival among the intents that hold this item; or NULL. */
+const struct holder *rival_holding(const struct partition *p, const struct looker *who,
+                                   const struct item *it);
+/* Returns LOOK_LATER, LOOK_MISSED or LOOK_COLLIDED. */
+int rival_meet(struct partition *p, struct looker *who, const struct holder *rival);
+/* The item is about to get this version. */
+void ranges_tell(struct partition *p, const struct item *fresh);
 
 /* ---- notes.c --------------------------------------------------------------------------------- */
 

@@ -223,7 +223,8 @@ void holder_end(struct partition *p, struct holder *h)
 
     holder_unlink(p, h);
     task_post(p, h);
-    while (h->kind == HOLDER_INTENT && holder_count(p, HOLDER_READER) > 0 &&
+    while ((h->kind == HOLDER_INTENT || h->kind == HOLDER_CLAIM) &&
+           holder_count(p, HOLDER_READER) > 0 &&
            (reader = holder_find(p, HOLDER_READER, h->owner)) != NULL) {
         task_post(p, reader);
         holder_free(p, reader);
@@ -475,6 +476,9 @@ enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint6
         return TURN_MISSED;
     }
     obstacle = obstacle_of(p, &(struct wish){owner, UINT64_MAX, 0}, holds);
+    if (obstacle != NULL && task == NULL) {
+        return TURN_MISSED;
+    }
     if (obstacle != NULL) {
         return queue_join(p, w, obstacle,
                           &(struct holder){.kind = HOLDER_WRITER, .owner = owner, .task = task},
@@ -488,8 +492,8 @@ enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint6
     return turn_now(p, w);
 }
 
-static enum hold_turn reader_wait(struct partition *p, struct hold_wait *w,
-                                  const struct holder *intent, struct kvs_task *task)
+enum hold_turn reader_wait(struct partition *p, struct hold_wait *w, const struct holder *intent,
+                           struct kvs_task *task)
 {
     return turn_later(p, w, intent,
                       &(struct holder){.kind = HOLDER_READER, .owner = intent->owner, .task = task},

@@ -73,7 +73,7 @@ static void put_elsewhere(struct kvs_buf *b, uint64_t count)
 /* What the response to a patch has beside its result; ptr is NULL if there is nothing. */
 static struct kvs_slice text_of(const struct write_op *op)
 {
-    if (op->result == WRITE_PATCH_FAILED || op->result == WRITE_BAD_INDEX) {
+    if (op_has_detail(op)) {
         return kvs_slice_str(op->detail);
     }
     return op->kind == WRITE_PATCH && op_changed(op->result) ? op->selected : kvs_slice(NULL, 0);
@@ -161,7 +161,7 @@ static void text_give(struct kvs_slice text, struct write_op *op, struct kvs_are
 {
     const char *copy = text.ptr == NULL ? NULL : kvs_arena_strdup(arena, text);
 
-    if (op->result == WRITE_PATCH_FAILED || op->result == WRITE_BAD_INDEX) {
+    if (op_has_detail(op)) {
         op->detail = copy;
     } else if (copy != NULL) {
         op->selected = kvs_slice(copy, text.len);

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * U15: asks the partitions of a table which values of its unique indexes are taken; see
+ * transactions.h. */
+#include "api/transactions/transactions.h"
+
+/* The highest bits of an id are its rank. */
+#define RANK_SHIFT 60u
+#define RANK_MAX   15u
+
+struct question {
+    struct message message; /* must be first */
+    struct seek *seek;
+};
+
+static uint64_t id_make(const struct kvs_host *host, uint64_t rank)
+{
+    uint64_t id;
+
+    host->random(host->ctx, &id, sizeof id);
+    return rank << RANK_SHIFT | id >> (64 - RANK_SHIFT) | 1;
+}
+
+uint64_t attempt_id(const struct kvs_host *host)
+{
+    return id_make(host, RANK_MAX);
+}
+
+uint64_t looker_id(const struct kvs_host *host, uint32_t collision_count)
+{
+    return id_make(host, collision_count < RANK_MAX ? RANK_MAX - 1 - collision_count : 0);
+}
+
+static void seek_trouble(struct seek *seek, enum trouble trouble)
+{
+    seek->trouble = trouble > seek->trouble ? trouble : seek->trouble;
+}
+
+static void seek_error(struct seek *seek, const struct kvs_call *call, int rc)
+{
+    struct kvs_arena *arena = seek->takings->arena;
+    struct kvs_problem_seen seen = {0};
+
+    if (rc == KVS_ECANCELED) {
+        seek_trouble(seek, TROUBLE_NEW_LEADER);
+        return;
+    }
+    if (seek->trouble == TROUBLE_ERROR) {
+        return;
+    }
+    if (rc == 0) {
+        kvs_problem_read(call->reply, &seen);
+    }
+    seek->problem =
+        (struct kvs_problem){.status = 503, .code = "held", .retryable = 1, .retry_after_ms = 100};
+    seek->detail = seen.detail[0] == '\0' ? "a partition has not answered"
+                                          : kvs_arena_xstrdup(arena, kvs_slice_str(seen.detail));
+    seek_trouble(seek, TROUBLE_ERROR);
+}
+
+static void taken_take(struct seek *seek, struct kvs_reader *in)
+{
+    while (in->rest.len > 0) {
+        struct taking *taken = taking_find(seek->takings, kvs_read_sized(in));
+
+        if (taken != NULL) {
+            taken->state = TAKING_TAKEN;
+        }
+    }
+    if (in->failed) {
+        seek_trouble(seek, TROUBLE_STALE);
+    }
+}
+
+static void question_end(struct seek *seek)
+{
+    if (--seek->awaited_count == 0) {
+        seek->done(seek);
+    }
+}
+
+static void on_answer(struct message *m, int rc)
+{
+    struct question *q = (struct question *)m;
+    struct seek *seek = q->seek;
+    struct kvs_reader in;
+    int reply = reply_open(m, rc, &in);
+
+    if (reply == REPLY_DONE) {
+        taken_take(seek, &in);
+    } else if (reply < 0) {
+        seek_error(seek, &m->call, rc);
+    } else {
+        seek_trouble(seek, reply == REPLY_NO ? TROUBLE_COLLISION : TROUBLE_STALE);
+    }
+    kvs_free(seek->svc->host, &transaction_memory, q, sizeof *q);
+    question_end(seek);
+}
+
+static int may_be_in(const struct table *t, uint32_t partition, const struct taking *one)
+{
+    struct kvs_slice owner = unique_value_of(one->value).owner;
+
+    return owner.len == 0 || table_partition(t, owner) == partition;
+}
+
+static void partition_ask(struct seek *seek, const struct table *t, uint32_t partition)
+{
+    const struct taking *one = seek->takings->all, *end = one + seek->takings->count;
+    struct question *q;
+
+    while (one < end && !may_be_in(t, partition, one)) {
+        one++;
+    }
+    if (one == end) {
+        return;
+    }
+    q = kvs_xcalloc(seek->svc->host, &transaction_memory, sizeof *q);
+    q->seek = seek;
+    message_begin(seek->svc, &q->message,
+                  &(struct step_head){
+                      .kind = STEP_SEEK, .to = address_of(t, partition), .attempt = seek->id});
+    kvs_buf_u8(&q->message.body, partition == seek->own);
+    for (; one < end; one++) {
+        if (may_be_in(t, partition, one)) {
+            kvs_buf_sized(&q->message.body, one->value);
+        }
+    }
+    seek->awaited_count++;
+    message_send(seek->svc, &q->message, on_answer);
+}
+
+void seek_begin(struct seek *seek, const struct table *t)
+{
+    struct takings *k = seek->takings;
+
+    KVS_ASSERT(seek->svc->host, k->sorted_count == k->count);
+    for (uint32_t i = 0; i < k->count; i++) {
+        k->all[i].state = TAKING_FREE;
+    }
+    seek->trouble = TROUBLE_NONE;
+    seek->awaited_count = 1;
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        partition_ask(seek, t, i);
+    }
+    question_end(seek);
+}
