@@ -181,7 +181,9 @@ static void answer_failure(const struct batch_request *b, const struct failure *
 
     problem_of(&op, f->limit, &problem, &detail);
     problem.outcome = KVS_OUTCOME_NOT_APPLIED;
-    if (b->ops[f->index].is_query && op.detail != NULL) {
+    if (b->ops[f->index].is_query && op.result == WRITE_PRECONDITION) {
+        detail = "the condition is not met: the result of the query has changed";
+    } else if (b->ops[f->index].is_query && op.detail != NULL) {
         detail = op.detail;
     }
     problem_at(b->req, &problem, detail, f->index,

@@ -10,7 +10,6 @@
 #include "api/transactions/transactions.h"
 #include "json/stats.h"
 
-#define CHANGED "the condition is not met: the result of the query has changed"
 #define NO_ROOM                                                                                    \
     "the results of the queries do not fit into the response: give them a limit, or raise "        \
     "max_bytes"
@@ -187,7 +186,7 @@ static int result_keep(struct merge *m, uint64_t *size)
     (void)sodium_bin2hex(version, sizeof version, hash, sizeof hash);
     if (m->q->if_version.ptr != NULL) {
         if (!kvs_slice_eq_str(m->q->if_version, version)) {
-            return merge_fail(m, WRITE_PRECONDITION, CHANGED);
+            return merge_fail(m, WRITE_PRECONDITION, NULL);
         }
         kvs_buf_clear(&m->members);
     }
