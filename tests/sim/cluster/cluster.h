@@ -25,6 +25,7 @@
  *   follow.c      clients that follow the changes of a table
  *   bank.c        clients of a procedure that moves amounts between items
  *   transfers.c   clients of transactions;  serial.c  checks their history
+ *   ledgers.c     clients of queries in transactions;  users.c  clients of a unique index
  *   numbers.c     servers that repeat numbered calls of that procedure
  *   memory.c      a memory limit, and clients that fill it
  *   counts.c      clients that repeat batches of adds, also long after their response
@@ -155,7 +156,9 @@ struct world {
     struct shares *shares;
     struct numbers *numbers;     /* only with conf.numbered */
     struct renames *renames;     /* only with conf.renames */
-    struct transfers *transfers; /* only with conf.transactions */
+    struct transfers *transfers; /* only with conf.transactions, like the next two */
+    struct ledgers *ledgers;
+    struct users *users;
     struct late *late;           /* only with conf.late */
     uint32_t has_forked;         /* see late.c */
 };
@@ -500,6 +503,19 @@ void transfers_begin(struct world *w);
 void transfers_end(struct world *w); /* the requests in progress are still repeated */
 /* Without troubles: every request gets its result, and the history is checked. */
 void transfers_judge(struct world *w);
+
+/* Without troubles: repeats a request until it has succeeded, or had already done so. */
+void insist(struct world *w, const char *method, const char *body);
+
+/* ---- ledgers.c, users.c ---------------------------------------------------------------------- */
+
+/* Like those of transfers.c. */
+void ledgers_begin(struct world *w);
+void ledgers_end(struct world *w);
+void ledgers_judge(struct world *w);
+void users_begin(struct world *w);
+void users_end(struct world *w);
+void users_judge(struct world *w);
 
 /* ---- numbers.c ------------------------------------------------------------------------------- */
 

@@ -463,7 +463,7 @@ static void on_done(struct exchange *x, int rc)
     *(uint32_t *)x->arg |= rc == 0 && (x->status < 300 || x->status == 409 || x->status == 412);
 }
 
-static void insist(struct world *w, const char *method, const char *body)
+void insist(struct world *w, const char *method, const char *body)
 {
     uint32_t *is_done = world_alloc(sizeof *is_done);
     int is_of_items = body[0] == '[';
