@@ -207,7 +207,7 @@ static int query_read(struct coordinator *c, struct asked *ret)
         answer_unreadable(b->svc, b->req, KVS_ENOMEM, NULL);
         return 0;
     }
-    if (answer_below_level(b->svc, b->req, t, KVS_LEVEL_CONSTRAINTS, "a query in a transaction") ||
+    if (answer_below_level(b->svc, b->req, t, KVS_LEVEL_RULES, "a query in a transaction") ||
         !query_of_operation(b->svc, b->req, t, rd.args, is_of_index, &q)) {
         return 0;
     }

@@ -68,7 +68,7 @@ enum step_kind {
     STEP_ABORT,  /* also ends a read */
     STEP_ASK,    /* T6: is the attempt open or decided? */
     STEP_LOCATE, /* T11: how far is the log committed? */
-    /* These need KVS_LEVEL_CONSTRAINTS. */
+    /* These need KVS_LEVEL_RULES. */
     STEP_STAGE, /* U9: a prepare whose coordinator looks afterwards */
     STEP_TRY,   /* U11: reserves, unless it would have to wait */
     STEP_LOOK,  /* U10: what is the result of a query? */
