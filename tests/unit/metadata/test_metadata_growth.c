@@ -15,7 +15,7 @@ static int setup(void **state)
     int rc = metadata_setup(state);
     struct metadata_world *w = *state;
 
-    w->rules = KVS_LEVEL_RULES;
+    w->rules = KVS_LEVEL_CARRIED;
     return rc;
 }
 
@@ -169,7 +169,7 @@ static void test_balance__any_number_of_new_nodes__ends_even(void **state)
             uint64_t version;
 
             metadata_world_init(&w);
-            w.rules = KVS_LEVEL_RULES;
+            w.rules = KVS_LEVEL_CARRIED;
             metadata_nodes(&w, 3);
             metadata_table(&w, factor, 1, "\"partitions\":32");
             for (char id[2] = "d"; id[0] < 'a' + nodes; id[0]++) {

@@ -19,7 +19,7 @@ static int setup(void **state)
     int rc = metadata_setup(state);
     struct metadata_world *w = *state;
 
-    w->rules = KVS_LEVEL_RULES;
+    w->rules = KVS_LEVEL_CARRIED;
     w->now_ms = IN_2027_MS;
     return rc;
 }
@@ -152,7 +152,7 @@ static void test_metadata__r17_state_put_back__epochs_do_not_repeat(void **state
         struct metadata_world w;
 
         metadata_world_init(&w);
-        w.rules = KVS_LEVEL_RULES;
+        w.rules = KVS_LEVEL_CARRIED;
         w.now_ms = IN_2027_MS;
         metadata_nodes(&w, 1);
         metadata_table(&w, 1, 1, NULL);

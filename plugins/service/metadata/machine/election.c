@@ -18,7 +18,7 @@ uint32_t epoch_of_time(uint64_t unix_ms)
 
 uint32_t epoch_after(const struct meta_work *w, uint32_t epoch)
 {
-    uint32_t least = w->level >= KVS_LEVEL_RULES ? epoch_of_time(w->now) : 0;
+    uint32_t least = w->level >= KVS_LEVEL_CARRIED ? epoch_of_time(w->now) : 0;
 
     return epoch < least ? least : epoch + 1;
 }
@@ -304,14 +304,15 @@ static int move_settle(struct meta_work *w, const struct meta_table *t, struct m
         }
         return heir >= 0;
     }
-    p->handed |= w->level >= KVS_LEVEL_RULES && p->target_count < p->replica_count;
+    p->handed |= w->level >= KVS_LEVEL_CARRIED && p->target_count < p->replica_count;
     if (p->handed && !w->finishing) {
         return 0;
     }
     KVS_ASSERT(w->s->host, state_count_in(p, IN_ISR) >= min_isr); /* R12 */
     KVS_DASSERT(w->s->host, "R12", has_new_replicas_in_sync(p));
     KVS_DASSERT(w->s->host, "R14",
-                p->target_count >= p->replica_count || w->finishing || w->level < KVS_LEVEL_RULES);
+                p->target_count >= p->replica_count || w->finishing ||
+                    w->level < KVS_LEVEL_CARRIED);
     KVS_DASSERT(w->s->host, "R22", !state_drops_kept(p, p->target, p->target_count));
     roster_keep(p, p->target, p->target_count);
     memset(p->target, 0, sizeof p->target);

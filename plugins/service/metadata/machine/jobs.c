@@ -335,7 +335,7 @@ static int reassign_step(struct meta_work *w, struct meta_job *job)
         if (p->target_count > 0) {
             return 0;
         }
-        if (w->level >= KVS_LEVEL_RULES) {
+        if (w->level >= KVS_LEVEL_CARRIED) {
             factor_follow(w, t);
         }
         job_end(w, job, JOB_DONE);
@@ -403,7 +403,7 @@ void jobs_step(struct meta_work *w)
     /* Terminates: each round starts moves, whose number is limited, replaces fenced nodes in moves
      * with active ones, or ends jobs. */
     while (again) {
-        again = w->level >= KVS_LEVEL_RULES && divert_moves(w);
+        again = w->level >= KVS_LEVEL_CARRIED && divert_moves(w);
         for (uint32_t i = 0; i < w->s->job_count; i++) {
             if (w->s->jobs[i].state == JOB_RUNNING) {
                 again |= job_step(w, &w->s->jobs[i]);

@@ -119,8 +119,8 @@ int move_cancel(struct meta_work *w, struct meta_table *shared, uint32_t partiti
 {
     struct meta_table *t = state_own(w->s, shared);
     struct meta_partition *p = &t->partitions[partition], before = *p;
-    int rc = w->level >= KVS_LEVEL_RULES && added_in_sync(p) ? move_reverse(p, t->spec.min_isr)
-                                                             : move_undo(w, p, t->spec.min_isr);
+    int rc = w->level >= KVS_LEVEL_CARRIED && added_in_sync(p) ? move_reverse(p, t->spec.min_isr)
+                                                               : move_undo(w, p, t->spec.min_isr);
 
     if (rc != 0) {
         *p = before;

@@ -80,7 +80,7 @@ static void node_settle(struct meta_work *w, uint32_t slot, const struct evidenc
                 isr_end(w, p, slot, t->spec.min_isr);
                 if (p->leader == (int32_t)slot) {
                     partition_leader_set(w, p, -1);
-                } else if (p->replica_count == 1 && w->level >= KVS_LEVEL_RULES) {
+                } else if (p->replica_count == 1 && w->level >= KVS_LEVEL_CARRIED) {
                     /* R17: an only replica accepts writes even if it is not elected. */
                     p->leader_epoch = epoch_after(w, p->leader_epoch);
                 }
@@ -282,7 +282,7 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     r.fresh.state = r.fresh.drain != 0 ? NODE_DRAINING : NODE_ACTIVE;
     KVS_DASSERT(s->host, "R9", r.fresh.node_epoch > n->node_epoch);
     *n = r.fresh;
-    if (restart && w->level >= KVS_LEVEL_RULES) { /* R17: tables may be missing from this state */
+    if (restart && w->level >= KVS_LEVEL_CARRIED) { /* R17: tables may be missing from this state */
         s->dropped_epoch = epoch_after(w, s->dropped_epoch) - 1;
     }
     if (restart && r.crashed && w->level >= KVS_LEVEL_CRASHES) {
@@ -388,7 +388,7 @@ int node_shutdown(struct meta_work *w, const json_t *cmd)
     }
     node_drain_set(w, slot,
                    n->drain | DRAIN_SHUTDOWN |
-                       (disk && w->level >= KVS_LEVEL_RULES ? DRAIN_DISK : 0));
+                       (disk && w->level >= KVS_LEVEL_CARRIED ? DRAIN_DISK : 0));
     return 0;
 }
 

@@ -16,7 +16,7 @@ uint32_t state_origin(const struct meta_state *s)
     if (s->origin != 0) {
         return s->origin;
     }
-    return s->level < KVS_LEVEL_ENFORCED ? KVS_LEVEL_RULES : KVS_LEVEL_ENFORCED;
+    return s->level < KVS_LEVEL_ENFORCED ? KVS_LEVEL_CARRIED : KVS_LEVEL_ENFORCED;
 }
 
 uint64_t origin_default(const struct meta_state *s, enum meta_setting which)

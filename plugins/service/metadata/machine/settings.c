@@ -195,7 +195,7 @@ int settings_set(struct meta_work *w, const json_t *cmd)
             return KVS_EINVAL;
         }
     }
-    settings_replace(s, wanted, w->level >= KVS_LEVEL_RULES ? w->now : 0);
+    settings_replace(s, wanted, w->level >= KVS_LEVEL_CARRIED ? w->now : 0);
     return 0;
 }
 

@@ -8,7 +8,7 @@
 
 /* 0.3.0: commands carry the level. Leader epochs follow the clock (R17), every move that drops a
  * replica ends with move.finish (R14), and moves find another server if theirs is lost (R12). */
-#define KVS_LEVEL_RULES 3u
+#define KVS_LEVEL_CARRIED 3u
 
 /* 0.4.0: the level counts storage servers, and servers below it are refused. */
 #define KVS_LEVEL_ENFORCED 4u
