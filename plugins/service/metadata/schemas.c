@@ -11,7 +11,9 @@
     "string.), id?: integer (The number that the server has given to the index.), path?: string "  \
     "(A path such as $.owner, or a JSON Pointer. For a compound index, give up to four paths "     \
     "with commas between them, such as $.owner,$.tags[*]. If the index has no path, each write "   \
-    "names the indexed values in its header KVS-Index.)}]"
+    "names the indexed values in its header KVS-Index.), unique?: 'table'|'partition_key' "        \
+    "(No two items of the table, or no two with the same partition key, may have the same value "  \
+    "in this index.)}]"
 #define MEMBER(name, schema, ...) #name "?: " schema ", "
 #define NO_MEMBER(...)
 #define ALTERABLE                                                                                  \

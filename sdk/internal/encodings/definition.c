@@ -38,7 +38,7 @@ static json_t *copy_members(json_t *to, const json_t *from, const char *const *n
 
 json_t *definition_indexes(const json_t *table)
 {
-    static const char *const MEMBERS[] = {"name", "type", "path", NULL};
+    static const char *const MEMBERS[] = {"name", "type", "path", "unique", NULL};
     json_t *list = json_array(), *index;
     size_t i;
 

@@ -18,7 +18,7 @@ json_t *definition_spec(const json_t *saved, const char *name, uint64_t partitio
  * more than they allow: limits can be lowered, and a table that evicts may spread its items
  * differently. */
 json_t *definition_limits(const json_t *saved);
-/* The name, type and path of each index. They determine the index entries of an item. */
+/* The name, type, path and uniqueness of each index. */
 json_t *definition_indexes(const json_t *table);
 /* The names of the members in which two tables differ, apart from their indexes. */
 json_t *definition_differences(const json_t *one, const json_t *other);

@@ -20,6 +20,7 @@
 
 #define TABLE_LAYOUT         "partitions", "roots"
 #define SPLIT_PARTITIONS_MAX 256u
+#define CHECK_LEN_MAX        2048u
 
 /* B3: beside other tables, a restore stops at this share of a memory_limit. */
 #define RESTORE_FULL_PERCENT 98u

@@ -47,8 +47,9 @@ static const struct table_setting ROWS[] = {
 #define INDEX_LISTS "indexes", "add_indexes", "drop_indexes"
 static const char *const MEMBERS[] = {"name", "partitions",
                                       TABLE_SETTINGS(NAME_OF, NAME_OF, NAME_OF) INDEX_LISTS, NULL};
-static const char *const INDEX_MEMBERS[] = {"name", "type", "path", "id", NULL};
+static const char *const INDEX_MEMBERS[] = {"name", "type", "path", "unique", "id", NULL};
 static const char *const INDEX_TYPES[] = {"string", "number", NULL};
+static const char *const UNIQUE_WORDS[] = {"partition_key", "table", NULL}; /* enum meta_unique */
 
 /* The value of a setting that is not a PLUGIN. */
 static uint64_t number_get(const struct meta_spec *spec, const struct table_setting *s)
@@ -262,6 +263,21 @@ static json_t *types_json(const struct meta_index *ix)
     return json_string(text);
 }
 
+static int parse_unique(const json_t *v, struct meta_index *ix, struct kvs_error *err)
+{
+    uint32_t word = 0;
+    int rc;
+
+    if (v == NULL || json_is_null(v)) {
+        return 0;
+    }
+    rc = parse_word(v, "unique", UNIQUE_WORDS, &word, err);
+    if (rc == 0) {
+        ix->unique = UNIQUE_PER_PARTITION_KEY + word;
+    }
+    return rc;
+}
+
 static int parse_index(const json_t *v, struct meta_index *ix, struct kvs_error *err)
 {
     const json_t *path = json_object_get(v, "path");
@@ -297,7 +313,8 @@ static int parse_index(const json_t *v, struct meta_index *ix, struct kvs_error 
                            name);
         }
     }
-    return parse_types(type, ix, err);
+    rc = parse_types(type, ix, err);
+    return rc != 0 ? rc : parse_unique(json_object_get(v, "unique"), ix, err);
 }
 
 static const struct meta_index *spec_index(const struct meta_spec *spec, const char *name)
@@ -353,7 +370,8 @@ static int set_indexes(struct meta_spec *spec, const json_t *list, uint32_t *nex
         }
         now = &spec->indexes[spec->index_count - 1];
         before = spec_index(&old, now->name);
-        if (before != NULL && before->type == now->type && strcmp(before->path, now->path) == 0) {
+        if (before != NULL && before->type == now->type && before->unique == now->unique &&
+            strcmp(before->path, now->path) == 0) {
             now->id = before->id;
         }
     }
@@ -561,6 +579,11 @@ int spec_check(const struct meta_spec *spec, const struct meta_spec *before, str
                        "'min_in_sync_replicas' (%u) must not be above 'replication_factor' (%u)",
                        spec->min_isr, spec->replication_factor);
     }
+    if (spec_risks_duplicates(spec)) {
+        return kvs_err(err, KVS_EINVAL,
+                       "an index with 'unique': 'table' needs 'durability': 'always', because a "
+                       "power loss could otherwise leave two items with the same value");
+    }
     return slots_check(spec, before, err);
 }
 
@@ -575,6 +598,10 @@ static json_t *indexes_json(const struct meta_spec *spec)
 
         if (ix->path[0] != '\0') {
             (void)json_object_set_new(o, "path", json_string(ix->path));
+        }
+        if (ix->unique != UNIQUE_NOWHERE) {
+            (void)json_object_set_new(
+                o, "unique", json_string(UNIQUE_WORDS[ix->unique - UNIQUE_PER_PARTITION_KEY]));
         }
         if (json_array_append_new(list, o) != 0) {
             json_decref(list);

@@ -82,6 +82,14 @@ static int read_members(struct storage *s, struct secondary_def *d, const char *
     return rc;
 }
 
+static enum uniqueness uniqueness_of(const json_t *index)
+{
+    if (strcmp(text_at(index, "unique"), "table") == 0) {
+        return UNIQUE_IN_TABLE;
+    }
+    return *text_at(index, "unique") == '\0' ? UNIQUE_NOT : UNIQUE_IN_PARTITION_KEY;
+}
+
 static int read_secondaries(struct storage *s, struct table *t, const json_t *list)
 {
     int rc = 0;
@@ -101,6 +109,7 @@ static int read_secondaries(struct storage *s, struct table *t, const json_t *li
         (void)snprintf(d->name, sizeof d->name, "%s", text_at(o, "name"));
         (void)snprintf(d->path, sizeof d->path, "%s", text_at(o, "path"));
         d->is_unchecked = t->unchecked_from != 0 && d->id >= t->unchecked_from;
+        d->unique = t->limits.is_copy ? UNIQUE_NOT : uniqueness_of(o);
         rc = index_path_has_members(d->path) ? read_members(s, d, text_at(o, "type")) : 0;
     }
     return rc;
