@@ -127,11 +127,11 @@ def test_a_malformed_default_is_named_but_starts(gate, checked, started):
 
 
 def test_the_check_accepts_the_abi_of_the_last_release(gate, checked):
-    status, said = checked(gate(MINOR=9, SIZE=136))
+    status, said = checked(gate(MINOR=10, SIZE=136))
     assert status == 0, said
 
 
-@pytest.mark.parametrize("minor, size", [(1, 120), (7, 128), (8, 136)])
+@pytest.mark.parametrize("minor, size", [(1, 120), (7, 128), (9, 136)])
 def test_the_check_refuses_an_earlier_abi(gate, checked, minor, size):
     status, said = checked(gate(MINOR=minor, SIZE=size))
     assert status == 1 and "rebuild it" in said, said

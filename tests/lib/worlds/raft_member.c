@@ -443,14 +443,29 @@ static void set_option(struct raft_conf *conf, const char *text)
     }
 }
 
-static int host_find(void *ctx, uint32_t kind, const char *name, const void **ret_ops,
-                     void **ret_self, struct kvs_error *err)
+/* There are no other plugins. */
+static int host_each(void *ctx, uint32_t kind, uint32_t i, const char **ret_name,
+                     const void **ret_ops, void **ret_self)
 {
     (void)ctx;
     (void)kind;
+    (void)i;
+    (void)ret_name;
     (void)ret_ops;
     (void)ret_self;
-    return kvs_err(err, KVS_ENOTFOUND, "there is no plugin '%s'", name);
+    return KVS_ENOTFOUND;
+}
+
+static void host_reload_on_change(void *ctx, const char *path)
+{
+    (void)ctx;
+    (void)path;
+}
+
+static void host_finding(void *ctx, const struct kvs_finding *finding)
+{
+    (void)ctx;
+    (void)finding;
 }
 
 static void host_remember(void *ctx, const char *name, const char *value)
@@ -462,6 +477,7 @@ static void host_remember(void *ctx, const char *name, const char *value)
 
 static void host_fill(char **argv)
 {
+    static const uint32_t audit_level = 0;
     static int64_t clock_zero_ms, clock_latest_ms;
 
     me.host = (struct kvs_host){.size = sizeof me.host,
@@ -479,7 +495,10 @@ static void host_fill(char **argv)
                                 .clock_zero_ms = &clock_zero_ms,
                                 .clock_latest_ms = &clock_latest_ms,
                                 .remember = host_remember,
-                                .find = host_find,
+                                .finding = host_finding,
+                                .reload_on_change = host_reload_on_change,
+                                .each = host_each,
+                                .audit_level = &audit_level,
                                 .random = host_random,
                                 .cluster_key = host_cluster_key,
                                 .loop_current = host_loop,
