@@ -69,7 +69,7 @@ static void test_origin__new_cluster__has_the_new_ways(void **state)
     assert_ways(w, 0, 0);
 }
 
-/* In a stored log, any command of 0.10.0 lifts the state, and a later one ends the former defaults. */
+/* A stored command of 0.10.0 lifts the state, and a later one ends the former defaults. */
 static void test_origin__lifted__has_the_same_defaults_from_their_level_on(void **state)
 {
     struct metadata_world *w = cluster(state);
