@@ -90,13 +90,13 @@ def test_string_above_the_limit_fails_a_filter_unless_it_is_no_json(s, redis):
 def test_an_index_counts_and_lists_the_strings_in_pieces(
     s: Server, redis: Callable[..., object]
 ) -> None:
-    def left_out() -> tuple[int, list[str]]:
+    def left_out() -> tuple[int, int]:
         partitions = s.must("GET", TABLE + "/partitions")["partitions"]
         replicas = [r for p in partitions for r in p["replica_status"]]
         count = sum(x["items"] for r in replicas for x in r.get("left_out", []))
         status, text = s.ctl("items", "query", "redis-0", "state", "--left-out")
         assert status == 0, text
-        return count, [line for line in text.splitlines() if "in pieces" in line]
+        return count, text.count("a Redis string in pieces")
 
     set_in_pieces(redis, "before", TEXT)
     index = "--add-index", "state:string:/state"
@@ -104,9 +104,9 @@ def test_an_index_counts_and_lists_the_strings_in_pieces(
     set_in_pieces(redis, "p" * 2000, TEXT)
     redis("SET", "large", json.dumps(["x" * (17 << 20)]))
     redis("APPEND", "before", " ")
-    count, lines = left_out()
-    assert count == len(lines) == 3
+    # A replaced version counts until the server has dropped it.
+    until("three are left out", lambda: left_out() == (3, 3))
     redis("SET", "before", TEXT)
     redis("DEL", "p" * 2000, "large")
-    assert left_out() == (0, [])
+    until("none is left out", lambda: left_out() == (0, 0))
     assert len(s.must("GET", TABLE + "/indexes/state/items?eq=open")["items"]) == 1
