@@ -22,6 +22,8 @@ REGISTER_OPERATIONS = 150  # of one client; then it goes on to new keys
 CUSTOMERS = 8
 ACCOUNTS = [(t, f"account-{n}") for t in ("orders", "registers") for n in range(4)]
 TRANSACTIONS_LEVEL = 11
+RULES_LEVEL = 12
+HOLDS_MAX = 4
 LIVE_PAGES_MAX = 120  # most of them wait for a second
 JSON_PATCH = "application/json-patch+json"
 ENQUEUE = (
@@ -226,6 +228,69 @@ def clerk(w: World, rng: Random) -> Iterator[None]:
         check(sorted(rows.values()) == wanted, f"a live query has {rows}, not {wanted}")
         time.sleep(PAUSE_S)
         yield
+
+
+def hold_seats(w: World, rng: Random, who: str) -> Iterator[None]:
+    """Adds a hold if there are too few, and otherwise ends one. Two clients do this."""
+    has_queries = w.get("cluster")["feature_level"] >= RULES_LEVEL
+    while not has_queries:
+        yield
+    query = {"op": "query", "table": "registers", "prefix": "hold-"}
+    while True:
+        (found,) = w.http("POST /v1/transactions/read", [query]).json()
+        keys = [item["key"] for item in found["items"]]
+        check(len(keys) <= HOLDS_MAX, f"there are too many holds: {keys}")
+        write = {"op": "put", "key": f"hold-{who}-{rng.randrange(99)}", "value": who}
+        if len(keys) == HOLDS_MAX:
+            write = {"op": "delete", "key": rng.choice(keys)}
+        unchanged = query | {"if_version": found["version"]}
+        w.http(
+            "POST /v1/transactions",
+            [unchanged, write | {"table": "registers"}],
+            {"Idempotency-Key": secrets.token_hex(16)},
+            also=[412],
+        )
+        yield
+
+
+@client
+def first_booker(w: World, rng: Random) -> Iterator[None]:
+    return hold_seats(w, rng, "ann")
+
+
+@client
+def second_booker(w: World, rng: Random) -> Iterator[None]:
+    return hold_seats(w, rng, "bob")
+
+
+def take_addresses(w: World, rng: Random) -> Iterator[None]:
+    """Gives five users three unique addresses. Two clients do this."""
+    has_users = any(table.name == "users" for table in w.serving())
+    gets = [{"op": "get", "table": "users", "key": str(n)} for n in range(5)]
+    while not has_users:
+        yield
+    while True:
+        headers = {"Idempotency-Key": secrets.token_hex(16)}
+        user = {"mail": rng.choice(["a", "b", "c", None])}
+        path = f"/v1/tables/users/items/{rng.randrange(len(gets))}"
+        answer = w.http(f"PUT {path}", user, headers, also=[409])
+        is_right = answer.status != 409 or user["mail"] and b"duplicate" in answer.body
+        check(bool(is_right), f"{user} is refused: {answer.body!r}")
+        results = w.http("POST /v1/transactions/read", gets).json()
+        users = [json.loads(r["item"]["value"]) for r in results if "item" in r]
+        mails = [user["mail"] for user in users if user["mail"]]
+        check(len(set(mails)) == len(mails), f"two users share an address: {mails}")
+        yield
+
+
+@client
+def first_registrar(w: World, rng: Random) -> Iterator[None]:
+    return take_addresses(w, rng)
+
+
+@client
+def second_registrar(w: World, rng: Random) -> Iterator[None]:
+    return take_addresses(w, rng)
 
 
 def read_changes(w: World, wait: str) -> bool:

@@ -8,7 +8,7 @@ from random import Random
 
 from machines import Server, Version
 from registry import all_well, can_spare_one, step
-from steps_tables import create_first_tables, set_factor
+from steps_tables import create_first_tables, create_users, set_factor
 from verdict import check, soon
 from world import World
 
@@ -138,6 +138,8 @@ def upgrade(w: World, rng: Random) -> None:
     for table in w.tables.values():
         if table.factor < 3:  # otherwise the status asks whether that is intended
             set_factor(w, table, table.factor)
+    if "orders" in w.tables:
+        create_users(w)
     w.wait_healthy()
 
 

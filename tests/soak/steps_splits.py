@@ -19,6 +19,7 @@ def count_of(w: World, name: str) -> int:
 
 def splittable(w: World) -> list[str]:
     names = ["orders", "registers", "thumbnails", *(table.name for table in notes(w))]
+    names += w.tables.keys() & {"users"}
     return [name for name in names if 2 * count_of(w, name) <= PARTITIONS_MAX]
 
 

@@ -16,6 +16,7 @@ from world import Table, World
 NOTES = ("notes-1", "notes-2")
 INDEX, COMPOUND_INDEX = "n:number:/n", "n:number,string:$.n,$.of"
 REDIS = ("--partitions", 1, "--max-value-bytes", "16MiB")
+UNIQUE_MAIL = {"name": "mail", "path": "$.mail", "type": "string", "unique": "table"}
 EVICT = ("--when-full", "evict")
 
 
@@ -63,6 +64,24 @@ def write_notes(w: World, table: Table, rng: Random, count: int) -> None:
     table.items = {k: v for k, v in (table.items | new).items() if k not in gone}
 
 
+def add_unique_mail(w: World, name: str) -> None:
+    def is_checked() -> None:
+        table = w.get(f"tables/{name}")
+        soon("unchecked_from" not in table, f"the items of {name} are still examined")
+        check(
+            "mail" in (i["name"] for i in table["indexes"]), f"it is refused: {table}"
+        )
+
+    w.http(f"PATCH /v1/tables/{name}", {"add_indexes": [UNIQUE_MAIL]}, also=[409])
+    w.patiently(is_checked)
+
+
+def create_users(w: World) -> None:
+    """The last release has no unique indexes, so this follows the upgrade."""
+    create(w, Table("users", w.tables["orders"].factor), "--partitions", 3)
+    add_unique_mail(w, "users")
+
+
 def create_first_tables(w: World, rng: Random) -> None:
     orders = Table("orders", 1, {}, {"n"}, is_archived=True)
     create(w, orders, "--partitions", 4, "--index", INDEX)
@@ -73,6 +92,8 @@ def create_first_tables(w: World, rng: Random) -> None:
     create(w, Table("redis-1", 1), *REDIS, *EVICT)
     create(w, Table("redis-channels", 1), "--partitions", 1)
     create_notes(w, rng, NOTES[0])
+    if w.is_upgraded():
+        create_users(w)
 
 
 def create_notes(w: World, rng: Random, name: str) -> None:

@@ -23,7 +23,7 @@
 /* The accounts of serial.h. The items of GATHERED have one partition key. */
 enum { GATHERED = 2, PLAIN_FIRST, COUNTER = PLAIN_FIRST + 2, ACCOUNT_COUNT };
 enum form { FORM_COUNT, FORM_SUM, FORM_FILTER, FORM_NEWEST, FORM_KINDS };
-enum kind { READS, PREPARES, COMMITS, APPENDS };
+enum kind { READS, PREPARES, COMMITS, TALLIES, APPENDS };
 
 struct visit {
     uint32_t account;
@@ -32,7 +32,7 @@ struct visit {
     char version[40];
 };
 
-/* A request, with all its attempts. One that PREPARES is a read after which a function commits. */
+/* A request, with all its attempts. One that PREPARES is a read after which a function commits. One that TALLIES reads and adds to the counter at once. */
 struct order {
     struct ledgers *all;
     enum kind kind;
@@ -71,7 +71,8 @@ KVS_PRINTF(2, 3) static void body_add(struct order *o, const char *format, ...)
 static void operation_begin(struct order *o, const char *op, uint32_t account)
 {
     body_add(o, "%s{\"op\":\"%s\",\"table\":\"%s\"%s", o->body[0] == '\0' ? "[" : "},", op,
-             account == COUNTER ? "tally" : "ledgers", account == GATHERED ? ",\"partition_key\":\"g\"" : "");
+             account == COUNTER ? "tally" : "ledgers",
+             account == GATHERED ? ",\"partition_key\":\"g\"" : "");
 }
 
 static void visit_print(struct order *o, const struct visit *v)
@@ -87,7 +88,8 @@ static void visit_print(struct order *o, const struct visit *v)
     } else if (v->account != COUNTER && v->form == FORM_FILTER) {
         body_add(o, ",\"where\":\"@.of == %u\",\"count\":true", v->account);
     } else if (v->account != COUNTER) {
-        body_add(o, ",\"index\":\"of\",\"eq\":[%u],\"count\":true%s", v->account, v->form == FORM_SUM ? ",\"stats\":\"$.of\"" : "");
+        body_add(o, ",\"index\":\"of\",\"eq\":[%u],\"count\":true%s", v->account,
+                 v->form == FORM_SUM ? ",\"stats\":\"$.of\"" : "");
     }
     if (o->kind == COMMITS) {
         body_add(o, ",\"if_version\":\"%s\"", v->version);
@@ -98,7 +100,11 @@ static struct order *order_new(struct ledgers *all, enum kind kind, const char *
 {
     struct order *o = &all->orders[all->order_count++];
 
-    *o = (struct order){.all = all, .kind = kind, .number = all->order_count, .begun = all->world->now, .method = method};
+    *o = (struct order){.all = all,
+                        .kind = kind,
+                        .number = all->order_count,
+                        .begun = all->world->now,
+                        .method = method};
     all->open_count++;
     return o;
 }
@@ -107,21 +113,31 @@ static void send(void *order)
 {
     struct order *o = order;
 
-    wire_ask(o->all->world, world_server(o->all->world), o->method, o->params, o->body, "application/json", on_answer, o);
+    wire_ask(o->all->world, world_server(o->all->world), o->method, o->params, o->body,
+             "application/json", on_answer, o);
 }
 
 static void read_send(struct ledgers *all, enum kind kind)
 {
     struct world *w = all->world;
     int reserves = kind == PREPARES && world_random(w, 3) == 0;
-    struct order *o = order_new(all, kind, reserves ? "transactions.commit" : "transactions.read");
+    struct order *o = order_new(
+        all, kind, reserves || kind == TALLIES ? "transactions.commit" : "transactions.read");
     uint32_t account = (uint32_t)world_random(w, ACCOUNT_COUNT);
 
     o->count = 1 + (uint32_t)world_random(w, VISITS_MAX);
     for (uint32_t i = 0; i < o->count; i++) {
-        o->visits[i] = (struct visit){.account = account, .form = (enum form)world_random(w, FORM_KINDS)};
+        o->visits[i] =
+            (struct visit){.account = account, .form = (enum form)world_random(w, FORM_KINDS)};
         visit_print(o, &o->visits[i]);
         account = (account + 1 + (uint32_t)world_random(w, 2)) % ACCOUNT_COUNT;
+    }
+    if (kind == TALLIES) {
+        o->written = COUNTER;
+        operation_begin(o, "add", COUNTER);
+        body_add(o, ",\"key\":\"n\"");
+        (void)snprintf(o->key, sizeof o->key, "ledger-%u", o->number);
+        o->params = PARAMS("Idempotency-Key", o->key);
     }
     body_add(o, "}]");
     if (reserves) {
@@ -147,11 +163,13 @@ static void function_commit(const struct order *read)
     if (o->written == COUNTER) {
         body_add(o, ",\"key\":\"n\"}]");
     } else {
-        body_add(o, ",\"key\":\"%u-%05" PRId64 "-%u\",\"json\":{\"of\":%u}}]", o->written, first->count + 1, o->number, o->written);
+        body_add(o, ",\"key\":\"%u-%05" PRId64 "-%u\",\"json\":{\"of\":%u}}]", o->written,
+                 first->count + 1, o->number, o->written);
     }
     (void)snprintf(o->key, sizeof o->key, "ledger-%u", o->number);
-    o->params = PARAMS("Idempotency-Key", o->key, "KVS-If-Busy", world_random(w, 2) == 0 ? "fail" : "wait",
-                       read->reservation[0] != '\0' ? "reservation" : NULL, read->reservation);
+    o->params =
+        PARAMS("Idempotency-Key", o->key, "KVS-If-Busy", world_random(w, 2) == 0 ? "fail" : "wait",
+               read->reservation[0] != '\0' ? "reservation" : NULL, read->reservation);
     send(o);
     if (world_random(w, 8) == 0) {
         world_after(w, world_random(w, 30 * MS), send, o);
@@ -183,10 +201,11 @@ static void append(void *former)
 
 static void think(void *ledgers)
 {
+    static const enum kind KINDS[] = {READS, PREPARES, PREPARES, TALLIES};
     struct ledgers *all = ledgers;
 
     if (has_room(all)) {
-        read_send(all, world_random(all->world, 5) < 3 ? PREPARES : READS);
+        read_send(all, KINDS[world_random(all->world, KVS_ARRAY_COUNT(KINDS))]);
     }
 }
 
@@ -197,24 +216,31 @@ static int64_t count_of(const struct visit *v, const json_t *result)
     const json_t *newest = json_array_get(json_object_get(result, "items"), 0);
 
     if (v->account == COUNTER) {
-        return strtoll(json_string_value(json_object_get(json_object_get(result, "item"), "value")), NULL, 10);
+        return strtoll(json_string_value(json_object_get(json_object_get(result, "item"), "value")),
+                       NULL, 10);
     }
     if (v->form != FORM_NEWEST) {
         return json_integer_value(json_object_get(result, "count"));
     }
-    return newest == NULL ? 0 : strtoll(json_string_value(json_object_get(newest, "key")) + strlen("0-"), NULL, 10);
+    return newest == NULL
+               ? 0
+               : strtoll(json_string_value(json_object_get(newest, "key")) + strlen("0-"), NULL,
+                         10);
 }
 
 static void success_take(struct order *o, const json_t *results)
 {
-    static const char *const WHAT[] = {"a read with queries", "a read of a function", "a function with queries", "a plain put"};
+    static const char *const WHAT[] = {"a read with queries", "a read of a function",
+                                       "a function with queries", "a tally", "a plain put"};
     struct ledgers *all = o->all;
     struct happening *h = &all->happenings[all->happening_count++];
     int64_t written_count = o->visits[0].count + (o->kind == COMMITS);
 
     *h = (struct happening){.what = WHAT[o->kind], .begun = o->begun, .ended = all->world->now};
-    if (o->kind == COMMITS && o->written == COUNTER) {
-        written_count = strtoll(json_string_value(json_object_get(json_array_get(results, o->count), "value")), NULL, 10);
+    if (o->written == COUNTER) {
+        written_count =
+            strtoll(json_string_value(json_object_get(json_array_get(results, o->count), "value")),
+                    NULL, 10);
     }
     for (uint32_t i = 0; i < o->count; i++) {
         struct visit *v = &o->visits[i];
@@ -222,14 +248,16 @@ static void success_take(struct order *o, const json_t *results)
 
         if (o->kind != COMMITS) {
             v->count = count_of(v, result);
-            (void)snprintf(v->version, sizeof v->version, "%s", json_string_value(json_object_get(result, "version")));
+            (void)snprintf(v->version, sizeof v->version, "%s",
+                           json_string_value(json_object_get(result, "version")));
         }
-        if (o->kind != COMMITS || v->account != o->written) {
+        if (o->kind < COMMITS || v->account != o->written) {
             h->sightings[h->count++] = (struct sighting){.account = v->account, .count = v->count};
         }
     }
     if (o->kind >= COMMITS) {
-        h->sightings[h->count++] = (struct sighting){.account = o->written, .is_write = 1, .count = written_count};
+        h->sightings[h->count++] =
+            (struct sighting){.account = o->written, .is_write = 1, .count = written_count};
     }
     all->commit_count += o->kind == COMMITS;
 }
@@ -243,7 +271,7 @@ static void order_end(struct order *o, int has_succeeded)
     if (o->kind == PREPARES && has_succeeded) {
         function_commit(o);
     } else if (o->kind == APPENDS) {
-        world_after(w, world_random(w, 4 * THINK_MS * MS), append, o);
+        world_after(w, world_random(w, 2 * THINK_MS * MS), append, o);
     } else {
         world_after(w, world_random(w, THINK_MS * MS), think, o->all);
     }
@@ -286,12 +314,17 @@ void ledgers_begin(struct world *w)
                             .is_running = 1,
                             .orders = world_alloc(ORDERS_MAX * sizeof *all->orders),
                             .happenings = world_alloc(ORDERS_MAX * sizeof *all->happenings)};
-    (void)snprintf(specs[0], 256, "{\"name\":\"ledgers\",\"partitions\":3,\"replication_factor\":%u,"
-                   "\"indexes\":[{\"name\":\"of\",\"path\":\"$.of\",\"type\":\"number\"}]}", world_factor(w));
-    (void)snprintf(specs[1], 256, "{\"name\":\"tally\",\"partitions\":1,\"replication_factor\":%u}", world_factor(w));
+    (void)snprintf(specs[0], 256,
+                   "{\"name\":\"ledgers\",\"partitions\":3,\"replication_factor\":%u,"
+                   "\"indexes\":[{\"name\":\"of\",\"path\":\"$.of\",\"type\":\"number\"}]}",
+                   world_factor(w));
+    (void)snprintf(specs[1], 256, "{\"name\":\"tally\",\"partitions\":1,\"replication_factor\":%u}",
+                   world_factor(w));
     insist(w, "tables.create", specs[0]);
     insist(w, "tables.create", specs[1]);
-    insist(w, "transactions.commit", "[{\"table\":\"tally\",\"op\":\"put\",\"key\":\"n\",\"value\":\"0\",\"if_absent\":true}]");
+    insist(
+        w, "transactions.commit",
+        "[{\"table\":\"tally\",\"op\":\"put\",\"key\":\"n\",\"value\":\"0\",\"if_absent\":true}]");
     for (uint32_t account = PLAIN_FIRST; account < COUNTER; account++) {
         append(&(struct order){.all = all, .written = account});
     }

@@ -12,7 +12,7 @@ from archives import wait_for_archive
 from cells import Scene, Tables
 from machines import Server
 from steps_servers import start_new, wait_for_voters
-from steps_tables import EVICT, REDIS, create
+from steps_tables import EVICT, REDIS, add_unique_mail, create
 from witnesses_archives import now_ms
 from witnesses_tables import CACHED_SIZE, GROUP
 from world import Table, World
@@ -32,6 +32,8 @@ def create_tables(w: World, tables: Tables) -> None:
     options = ("--partitions", 2, "--index", "of:string:/of", "--ttl", "3h")
     more = ("--max-value-bytes", "2MiB", "--unclean-recovery", "manual")
     create(w, Table(tables.table, 3, is_archived=True), *options, *more)
+    if w.is_upgraded():
+        add_unique_mail(w, tables.table)
     create(
         w, Table(tables.cache, 3), "--partitions", 2, "--durability", "interval", *EVICT
     )

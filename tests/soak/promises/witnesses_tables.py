@@ -165,6 +165,41 @@ def lost_response(w: World, at: Place) -> Redeem:
     return redeem
 
 
+@witness("the result of a query in a transaction", has_bystander=True, is_new=True)
+def query_result(w: World, at: Place) -> Redeem:
+    put_some(w, at, "held", 5)
+    table = {"table": at.tables.table}
+    query = table | {"op": "query", "prefix": f"{at.tag}-held"}
+    (found,) = w.http("POST /v1/transactions/read", [query]).json()
+
+    def redeem() -> None:
+        put = table | {"op": "put", "key": f"{at.tag}-held-more", "json": {}}
+        operations = [query | {"if_version": found["version"]}, put]
+        write(w, "POST /v1/transactions", operations)
+        again = w.http("POST /v1/transactions", operations, also=[412])
+        check(again.status == 412, "a result that has changed is accepted")
+
+    return redeem
+
+
+@witness("a unique value", has_bystander=True, is_new=True)
+def unique_value(w: World, at: Place) -> Redeem:
+    """A table that the last release has created has no such index, and takes both."""
+    indexes = w.get(f"tables/{at.tables.table}")["indexes"]
+    refusal = 409 if any("unique" in index for index in indexes) else 201
+    user = {"mail": at.tag}
+    write(w, f"PUT {path_of(at, 'user')}", user)
+
+    def redeem() -> None:
+        for n in range(4):
+            status = w.http(f"PUT {path_of(at, f'user{n}')}", user, also=[409]).status
+            check(status == refusal, f"a second item with its value gets {status}")
+        write(w, f"DELETE {path_of(at, 'user')}", None)
+        write(w, f"PUT {path_of(at, 'heir')}", user)
+
+    return redeem
+
+
 @witness("a transaction and its retry", has_bystander=True, is_new=True)
 def transaction(w: World, at: Place) -> Redeem:
     tables = at.tables.table, at.tables.quota

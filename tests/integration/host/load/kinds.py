@@ -34,6 +34,7 @@ def fill(server):
     create("orders", indexes=indexes)
     tags = {"path": "$.tags[*]", "type": "number"}
     create("tagged", indexes=[tags | {"name": f"tags{i}"} for i in range(16)])
+    create("users", indexes=[tags | {"name": "tags", "unique": "table"}])
     for name in "large", "stock", "bystanders":
         create(name)
     for at in range(0, ORDER_COUNT, 5000):
@@ -95,6 +96,18 @@ def checkout(number):
     )
 
 
+def new_tags(number):
+    """Each value is sought in all partitions."""
+    tags = [random.getrandbits(50) for _ in range(64)]
+    return Call([http("PUT", f"/v1/tables/users/items/{number % 500}", {"tags": tags})])
+
+
+def count_and_put(i):
+    query = dict(op="query", table="orders", prefix=f"o1{i % 10}", where=NO_ORDER)
+    record = {"table": "stock", "op": "put", "key": f"count{i}", "json": 1}
+    return http("POST", COMMIT, [query | {"count": True}, record])
+
+
 def busy_counter(i):
     record = {"table": "tagged", "op": "put", "key": f"sale{i}", "json": 1}
     counter = dict(table="stock", op="add", key="n", by=1)
@@ -147,6 +160,14 @@ KINDS = {
     ),
     "transactions.commit on a busy item": busy_counter,
     "transactions.commit of a function": checkout,
+    "transactions.commit with a query": one_of(count_and_put, 100),
+    "transactions.read with a query": one_of(
+        lambda _: http(
+            "POST", COMMIT + "/read", [dict(op="query", table="orders", limit=500)]
+        ),
+        1,
+    ),
+    "items.put with unique values": new_tags,
     "transactions.read": one_of(
         lambda i: http(
             "POST",
