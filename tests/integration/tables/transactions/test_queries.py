@@ -197,3 +197,11 @@ def test_mistakes_are_named(server, members, status, words):
 def test_a_batch_takes_no_query(server):
     (result,) = server.must("POST", "/v1/tables/t/batch", [{"op": "query"}])
     assert result["status"] == 400 and COMMIT in result["problem"]["detail"]
+
+
+def test_items_of_different_partitions_with_the_same_version_differ(server):
+    puts = [{"op": "put", "key": f"k{n}", "json": 1} for n in range(40)]
+    results = server.must("POST", "/v1/tables/t/batch", puts)
+    assert len({result["version"] for result in results}) < len(puts)
+    versions = {read(server, start=p["key"], limit=1)["version"] for p in puts}
+    assert len(versions) == len(puts)

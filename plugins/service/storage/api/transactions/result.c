@@ -43,8 +43,9 @@ static int merge_fail(const struct merge *m, uint32_t result, const char *detail
 
 static struct row row_take(struct kvs_reader *in)
 {
-    struct row row = {.identity = in->rest, .position = kvs_read_sized(in)};
+    struct row row = {.identity = in->rest};
 
+    row.position = kvs_read_sized(in);
     (void)kvs_read_u32(in);
     (void)kvs_read_u64(in);
     row.identity.len -= in->rest.len;
