@@ -94,6 +94,18 @@ int decimals_compare(struct kvs_slice a, struct kvs_slice b)
                                       : sign_of(&x) * magnitudes_compare(&x, &y);
 }
 
+int decimal_is_whole(struct kvs_slice number)
+{
+    const struct decimal d = decimal_of(number);
+
+    for (int64_t place = d.low; place < 0 && place <= d.top; place++) {
+        if (digit_at(&d, place) != 0) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
 void decimal_normalize(struct job *j, struct list *out, struct kvs_slice number)
 {
     struct decimal d = decimal_of(number);

@@ -21,6 +21,7 @@
 
 struct parsed_forms {
     struct filter filter;
+    struct kvs_slice where;
     struct kvs_slice patch; /* compact; ABSENT if there is none */
     enum patch_format patch_format;
     struct patch operations;
@@ -66,6 +67,7 @@ static int all_parse(struct arena_job *a, const struct forms *forms, struct pars
     if (forms->where.len > FORM_SIZE_MAX || forms->select.len > FORM_SIZE_MAX) {
         return job_refuse(j, "LIMIT `where` and `select` can have at most 4096 bytes each");
     }
+    p->where = forms->where;
     if (forms->where.ptr != NULL && !filter_parse(j, forms->where, &p->filter)) {
         return 0;
     }
@@ -309,6 +311,21 @@ enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *par
     outcome = apply(&a, parsed, value, size_max, ret);
     ret->cost = cost_of(&a, value.len > ret->patched.len ? value.len : ret->patched.len);
     return outcome;
+}
+
+struct kvs_slice forms_culprit(struct kvs_arena *arena, struct parsed_forms *parsed,
+                               struct kvs_slice value)
+{
+    struct kvs_slice culprit;
+    struct parsed document;
+    struct arena_job a;
+
+    arena_job_init(&a, arena, WORK_MAX);
+    if (!document_parse(&a, value, &document)) {
+        return is_not_json(&a) ? ABSENT : parsed->where;
+    }
+    culprit = filter_culprit(&a.job, &parsed->filter, document.value);
+    return culprit.ptr != NULL ? culprit : parsed->where;
 }
 
 /* The parser limits the nesting of filters, and so this recursion. */

@@ -64,6 +64,11 @@ enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *par
                                struct kvs_slice value, enum text_state state, uint64_t size_max,
                                struct forms_result *ret);
 
+/* After FORMS_UNMATCHED: the part of `where` that the value fails, which may be all of it. Its ptr
+ * is NULL if the value is not JSON. */
+struct kvs_slice forms_culprit(struct kvs_arena *arena, struct parsed_forms *parsed,
+                               struct kvs_slice value);
+
 /* Whether the filter passes a value merely because it has some member, whose value may be false or
  * null. A test under a negation does not count. */
 int forms_test_existence(const struct parsed_forms *parsed);

@@ -365,8 +365,8 @@ static int operand_parse(struct parser *p, struct operand *o)
         return argument_parse(p, o);
     }
     if (is_strict(p) && word_end(p) > from && word_end(p) < p->end && *word_end(p) == '(') {
-        return refuse(p, "the functions that give a value are length, count and value; match and "
-                         "search are conditions");
+        return refuse(p, "the functions that give a value are length, count and value; match, "
+                         "search and is are conditions");
     }
     kvs_json_begin(&reader, between(from, p->end), NULL);
     if (peek(p) <= ' ' || kvs_json_read(&reader, &literal) != 0 || literal.type > KVS_JSON_NUMBER) {
@@ -454,6 +454,37 @@ static int matching_parse(struct parser *p, struct condition *c, int is_whole)
     return take_spaced(p, ")") || refuse(p, "expected ')'");
 }
 
+/* After the parenthesis of is. */
+static int type_test_parse(struct parser *p, struct condition *c)
+{
+    static const char *const TYPES[] = {
+        [TYPE_ANY] = "integer",   [TYPE_NULL] = "null",     [TYPE_BOOLEAN] = "boolean",
+        [TYPE_NUMBER] = "number", [TYPE_STRING] = "string", [TYPE_ARRAY] = "array",
+        [TYPE_OBJECT] = "object"};
+    struct kvs_slice word;
+    const char *from;
+
+    c->kind = CONDITION_IS;
+    if (!operand_parse(p, &c->left) || !comparand_check(p, &c->left)) {
+        return 0;
+    }
+    if (!take_spaced(p, ",") || !is_quote(peek(p))) {
+        return refuse(p, "expected a comma, and then a type in quotes, such as 'integer'");
+    }
+    from = p->at;
+    if (!string_parse(p, &word)) {
+        return 0;
+    }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(TYPES); i++) {
+        if (kvs_slice_eq_str(inside(word), TYPES[i])) {
+            c->type = (enum type)i;
+            return take_spaced(p, ")") || refuse(p, "expected ')'");
+        }
+    }
+    return refuse_from(p, from,
+                       "the types are string, number, integer, boolean, null, array and object");
+}
+
 static struct condition *factor_parse(struct parser *p);
 
 /* After the !. In the RFC, !@.a == 1 means neither of the two things that it might. */
@@ -463,7 +494,7 @@ static struct condition *negation_parse(struct parser *p)
     struct condition *c = factor_parse(p);
 
     if (c != NULL && is_strict(p) && *from != '(' && c->kind != CONDITION_EXISTS &&
-        c->kind != CONDITION_MATCHES) {
+        c->kind != CONDITION_MATCHES && c->kind != CONDITION_IS) {
         refuse_from(p, from, "after !, a comparison needs parentheses");
     }
     return c;
@@ -472,6 +503,7 @@ static struct condition *negation_parse(struct parser *p)
 static struct condition *factor_parse(struct parser *p)
 {
     struct condition *c = job_alloc_zeroed(p->job, sizeof *c);
+    const char *from = p->at;
 
     if (c == NULL || p->nesting > PATH_NESTING_MAX) {
         job_refuse(p->job, "LIMIT a filter can have at most 32 levels");
@@ -491,11 +523,17 @@ static struct condition *factor_parse(struct parser *p)
         matching_parse(p, c, 1);
     } else if (call_take(p, "search(")) {
         matching_parse(p, c, 0);
+    } else if (call_take(p, "is(")) {
+        type_test_parse(p, c);
     } else {
         comparison_parse(p, c);
     }
     p->nesting--;
-    return p->job->has_stopped ? NULL : c;
+    if (c == NULL || p->job->has_stopped) {
+        return NULL;
+    }
+    c->text = between(from, p->at);
+    return c;
 }
 
 static struct condition *group_parse(struct parser *p, int is_any)

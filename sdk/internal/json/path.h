@@ -65,12 +65,15 @@ struct condition {
         CONDITION_NOT,
         CONDITION_EXISTS,
         CONDITION_COMPARES,
-        CONDITION_MATCHES
+        CONDITION_MATCHES,
+        CONDITION_IS
     } kind;
     uint32_t place;  /* in the text of the path; never 0 */
     uint32_t orders; /* the set of enum order for which a comparison holds */
     struct operand left, right;
     struct pattern *pattern; /* that `left` must match */
+    enum type type;          /* that `left` must have; TYPE_ANY stands for an integer */
+    struct kvs_slice text;   /* as it was written; ABSENT for a group without parentheses */
 };
 
 struct path {
@@ -103,6 +106,10 @@ struct filter {
 int filter_parse(struct job *j, struct kvs_slice text, struct filter *ret);
 /* Different jobs may test one filter, one after the other. */
 int filter_holds(struct job *j, const struct filter *f, struct kvs_slice root);
+
+/* For a document that fails the filter: the text of the first condition that all documents must
+ * meet, and this one does not. ABSENT if that is the filter as a whole. */
+struct kvs_slice filter_culprit(struct job *j, const struct filter *f, struct kvs_slice root);
 
 struct match {
     struct kvs_slice value;

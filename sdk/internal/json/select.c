@@ -200,6 +200,17 @@ static int text_matches(struct job *j, const struct pattern *pattern, struct kvs
     return !j->has_stopped && pattern->matches(j, pattern, value);
 }
 
+static int has_type(struct job *j, struct kvs_slice value, enum type type)
+{
+    if (value.ptr == NULL) {
+        return 0;
+    }
+    if (type != TYPE_ANY) {
+        return type_of(value) == type;
+    }
+    return type_of(value) == TYPE_NUMBER && job_work(j, value.len) && decimal_is_whole(value);
+}
+
 static int operands_test(struct walk *w, struct condition *c, struct kvs_slice current)
 {
     /* In Redis, != also holds for a value that is missing or has another type. */
@@ -213,6 +224,9 @@ static int operands_test(struct walk *w, struct condition *c, struct kvs_slice c
     }
     if (c->kind == CONDITION_MATCHES) {
         return text_matches(w->job, c->pattern, found_single(left));
+    }
+    if (c->kind == CONDITION_IS) {
+        return has_type(w->job, found_single(left), c->type);
     }
     right = operand_find(w, &c->right, current);
     if (w->job->dialect == STRICT) {
@@ -505,13 +519,33 @@ int path_select(struct job *j, const struct path *path, struct kvs_slice root, e
     return !j->has_stopped;
 }
 
-int filter_holds(struct job *j, const struct filter *f, struct kvs_slice root)
+static void operands_forget(struct job *j, const struct filter *f)
 {
-    struct walk w = {.job = j, .root = root};
-
     for (struct operand *o = f->last_operand; o != NULL && job_work(j, 0); o = o->earlier) {
         o->found = (struct list){0}; /* its memory belonged to another job */
         o->origin = NULL;
     }
+}
+
+int filter_holds(struct job *j, const struct filter *f, struct kvs_slice root)
+{
+    struct walk w = {.job = j, .root = root};
+
+    operands_forget(j, f);
     return condition_test(&w, f->condition, root) != 0 && !j->has_stopped;
+}
+
+struct kvs_slice filter_culprit(struct job *j, const struct filter *f, struct kvs_slice root)
+{
+    struct walk w = {.job = j, .root = root};
+    struct condition *c = f->condition;
+
+    operands_forget(j, f);
+    while (c->kind == CONDITION_ALL) {
+        c = c->first;
+        while (c->next != NULL && condition_test(&w, c, root) != 0) {
+            c = c->next;
+        }
+    }
+    return j->has_stopped ? ABSENT : c->text;
 }

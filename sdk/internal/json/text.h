@@ -197,6 +197,8 @@ int decimals_compare(struct kvs_slice a, struct kvs_slice b);
 /* D4: the sum keeps the decimal places of both, and is rounded half to even beyond 38 digits. It
  * looks like an integer only if both do. Returns its length. */
 size_t decimals_add(struct job *j, struct kvs_slice a, struct kvs_slice b, char sum[DECIMAL_SIZE]);
+/* Whether it has no fractional part, however it is written. */
+int decimal_is_whole(struct kvs_slice number);
 /* Appends a text that equal numbers share. */
 void decimal_normalize(struct job *j, struct list *out, struct kvs_slice number);
 
