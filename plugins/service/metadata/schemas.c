@@ -4,8 +4,8 @@
 #include "metadata.h"
 #include "table_settings.h"
 
-#define INDEXES                                                                                    \
-    "[{name: string (The name by which queries refer to the index.), type?: string "               \
+#define INDEX                                                                                      \
+    "{name: string (The name by which queries refer to the index.), type?: string "                \
     "/^(string|number)(, ?(string|number))*$/ (The type of the values at each path: string or "    \
     "number, with commas between several. Default: "                                               \
     "string.), id?: integer (The number that the server has given to the index.), path?: string "  \
@@ -13,7 +13,8 @@
     "with commas between them, such as $.owner,$.tags[*]. If the index has no path, each write "   \
     "names the indexed values in its header KVS-Index.), unique?: 'table'|'partition_key' "        \
     "(No two items of the table, or no two with the same partition key, may have the same value "  \
-    "in this index.)}]"
+    "in this index.)}"
+#define INDEXES                   "[Index]"
 #define MEMBER(name, schema, ...) #name "?: " schema ", "
 #define NO_MEMBER(...)
 #define ALTERABLE                                                                                  \
@@ -51,6 +52,7 @@
 
 const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Object", "object"},
+    {"Index", INDEX},
     {"TableSpec", "{partitions?: " SPEC ", " FIRST_EPOCH ", " ROOTS
                   ", seed?: string (only for kvsctl restore: the `hash.seed` of the table that the "
                   "new table will replace)}"},
@@ -64,7 +66,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"TablePatch",
      "{" ALTERABLE ", add_indexes?: " INDEXES
      " (Secondary indexes to add to the existing ones.), drop_indexes?: [string] (The names of "
-     "secondary indexes to delete.), replication_factor?: integer 1..9 (The new number of replicas "
+     "secondary indexes to delete.), scan_indexes?: boolean (Scan the unique indexes for "
+     "duplicates again, which renews the table's `duplicates`.), "
+     "replication_factor?: integer 1..9 (The new number of replicas "
      "of each partition. A job adds or removes replicas.), partitions?: integer 1..256 (The new "
      "number of partitions, 2 to 8 times the present number. A job splits the table. To cancel a "
      "running split, give the number that the table had before that split. The only other field "
@@ -92,7 +96,13 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "unchecked_from?: integer (The indexes from this id on are new. Each is dropped if a stored "
      "item does not fit it.), unchecked_changes?: [object] (What else is undone then.), "
      "refused_indexes?: [{name: string, reason: string}] (The last four "
-     "that were dropped for that reason.), "
+     "that were dropped for that reason, or because two items have the same unique value. A check "
+     "has the word check in parentheses as its name.), check_id?: integer (While the stored items "
+     "are tested "
+     "against a new check: its place among the ids of the indexes.), scan?: {id: integer, from: "
+     "integer, through: integer} (While unique indexes are scanned for duplicates.), "
+     "duplicates?: [{index: string, reason: string}] (Up to 20 pairs of items that have the same "
+     "value of a unique index, after a restore or an unclean election.), "
      "partitions: " SPEC "}"},
     {"Portion",
      "{name: string, replicas: integer, bytes: integer, disk_bytes?: integer, least_bytes?: "

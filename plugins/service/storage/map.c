@@ -118,6 +118,8 @@ void table_free(struct storage *s, struct table *t)
         return;
     }
     map_text_free(s, t->definition);
+    map_text_free(s, t->check);
+    map_text_free(s, t->former_check);
     kvs_free(host, &storage_service, t->parts, t->partition_count * sizeof(struct part *));
     kvs_free(host, &storage_service, t->secondaries,
              (t->secondary_count + 1) * sizeof *t->secondaries);

@@ -74,6 +74,11 @@ struct table {
     char compression[16], index[33];
     struct secondary_def *secondaries; /* [secondary_count] */
     uint32_t unchecked_from;           /* J15: the first id of an unchecked index; or 0 */
+    char *check, *former_check;        /* these three become a struct table_checks */
+    uint32_t check_id;
+    /* U18, U19: the scan that the metadata service wants, or 0; and the first index that it covers. */
+    uint64_t scan_id;
+    uint32_t scan_from;
     /* Why this server neither serves the table nor deletes its data; NULL: it serves it. */
     const char *refusal;
     char *definition; /* R25: the JSON from which it was read */
@@ -111,6 +116,11 @@ struct table {
 static inline const char *table_public_name(const struct table *t)
 {
     return t->limits.is_copy ? t->copy_for : t->name;
+}
+
+static inline struct table_checks table_checks_of(const struct table *t)
+{
+    return (struct table_checks){t->check, t->former_check, t->check_id};
 }
 
 struct map {

@@ -299,6 +299,10 @@ struct storage {
     struct map_watch *watch;
     struct alters *alters;
     struct builds *builds;
+    /* U18: the scans of unique indexes that are running (api/transactions/scan.c), and the results
+     * of those that have ended: [{"table":id,"id":id,"duplicates":[..]}..], or NULL. */
+    LIST_HEAD(, scan) scans;
+    json_t *scan_results;
     struct figures *figures;
     struct usages *usages;
     struct tokens *tokens;

@@ -75,7 +75,13 @@ static inline int table_roots_fit(uint64_t roots, uint64_t partitions)
     ALTERABLE(slots, "'off'|'warn'|'on' (on: keys are placed as in Redis Cluster, so a Redis "     \
                      "database can have several partitions. warn: accept all commands, but "       \
                      "count in a metric those that `on` would refuse. Default: off)",              \
-              WORD, slots, WORDS("off", "warn", "on"), .is_sparse = 1)
+              WORD, slots, WORDS("off", "warn", "on"), .is_sparse = 1)                             \
+    ALTERABLE(check, "string|null (a filter that every new value must pass, such as "              \
+                     "`@.left >= 0`; null: none)",                                                 \
+              TEXT, check, .is_sparse = 1)                                                         \
+    ALTERABLE(keep_previous, "boolean (the change feed shows the value that a delete, an expiry "  \
+                             "or an eviction has removed. Default: false)",                        \
+              FLAG, keeps_previous, .is_sparse = 1)
 /* clang-format on */
 
 #endif

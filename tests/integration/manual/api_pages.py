@@ -156,8 +156,9 @@ def body_fields(api: Json, method: Json) -> Iterator[Input]:
     for field, schema in body.get("properties", {}).items():
         yield Input(field, field in body.get("required", []), place, schema, schema.get("description", fallbacks.get(field, "")))
         if field == "indexes" and "items" in schema:
-            for part, inner in schema["items"]["properties"].items():
-                yield Input(f"{field}[].{part}", part in schema["items"]["required"], place, inner, inner.get("description", ""))
+            index = api["components"]["schemas"]["Index"]
+            for part, inner in index["properties"].items():
+                yield Input(f"{field}[].{part}", part in index["required"], place, inner, inner.get("description", ""))
 
 
 def inputs(api: Json, method: Json) -> list[Input]:

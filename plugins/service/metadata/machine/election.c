@@ -418,6 +418,9 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
     if (memcmp(p, before, sizeof *p) == 0) {
         return 0;
     }
+    if (p->unclean != before->unclean && spec_uniqueness(&t->spec) == UNIQUE_PER_TABLE) {
+        index_scan_order(w, t); /* U19: the write that has freed a value may be lost */
+    }
     p->partition_epoch++;
     t->changed = w->s->version + 1;
     return 1;

@@ -12,7 +12,15 @@
  *    "settings":{..},       the former values, as in a request
  *    "indexes":[..],        those that it has dropped; without "id" if they were unchecked
  *    "drops":[id..]}        those without a path, which it drops only when it has passed. Their
- *                           entries cannot be computed again, so every backup needs them */
+ *                           entries cannot be computed again, so every backup needs them
+ *
+ * U18: a new check takes the last id of its change, and the note has the former one. A unique index
+ * has a further stage, in which writes keep it while the stored items are scanned:
+ *
+ *   unchecked  -->  index.pass: scan.through covers it  -->  index.scanned: it stays, or is refused
+ *
+ * U19: a scan of an index that has passed only notes the duplicates. See constraints.md of the
+ * storage service. */
 #include <stdio.h>
 
 #include "kvs/levels.h"
@@ -29,6 +37,18 @@ static uint32_t first_from(const struct meta_spec *spec, uint64_t from)
         if (ix->id >= from && ix->path[0] != '\0' && (first == 0 || ix->id < first)) {
             first = ix->id;
         }
+    }
+    return first;
+}
+
+/* Like first_from, but the id of the check counts, too. */
+static uint32_t first_open(const struct meta_index_checks *c, const struct meta_spec *spec,
+                           uint64_t from)
+{
+    uint32_t first = first_from(spec, from);
+
+    if (from != 0 && c->check_id >= from && (first == 0 || c->check_id < first)) {
+        return c->check_id;
     }
     return first;
 }
@@ -88,7 +108,27 @@ static int change_is_open(const struct meta_index_checks *c, const struct meta_s
             return 1;
         }
     }
-    return 0;
+    return c->check_id != 0 && change_has_added(change, c->check_id);
+}
+
+/* The check that all stored items are known to pass; "" if there is none. */
+static const char *check_passed(const struct meta_table *t)
+{
+    const json_t *change;
+    size_t i;
+
+    if (t->index_checks.check_id == 0) {
+        return t->spec.check;
+    }
+    json_array_foreach(t->index_checks.changes, i, change)
+    {
+        const json_t *former = json_object_get(json_object_get(change, "settings"), "check");
+
+        if (json_is_string(former)) {
+            return json_string_value(former);
+        }
+    }
+    return "";
 }
 
 /* Keeps those of the changes that have added an index of `spec` that is still unchecked. */
@@ -140,6 +180,11 @@ static json_t *change_new(const struct meta_table *t, const struct meta_spec *sp
     json_t *before = spec_json(&t->spec), *after = spec_json(spec), *dropped = json_array();
     json_t *settings = settings_former(before, after);
 
+    if (json_object_get(settings, "check") != NULL) {
+        (void)json_object_set_new(settings, "check",
+                                  *check_passed(t) == '\0' ? json_null()
+                                                           : json_string(check_passed(t)));
+    }
     for (uint32_t i = 0; i < t->spec.index_count; i++) {
         json_t *index = json_array_get(json_object_get(before, "indexes"), i);
 
@@ -265,10 +310,48 @@ static void drops_finish(const struct meta_index_checks *c, const json_t *change
     }
 }
 
+static void duplicates_set(struct meta_index_checks *c, json_t *take_list)
+{
+    json_decref(c->duplicates);
+    c->duplicates = json_array_size(take_list) > 0 ? json_incref(take_list) : NULL;
+    json_decref(take_list);
+}
+
+/* Forgets the duplicates of the indexes that the table is about to lose. */
+static void duplicates_sift(struct meta_table *t, const struct meta_spec *spec)
+{
+    json_t *kept = json_array(), *pair;
+    size_t i;
+
+    json_array_foreach(t->index_checks.duplicates, i, pair)
+    {
+        const char *name = command_text(pair, "index", KVS_TABLE_NAME_SIZE_MAX);
+
+        for (uint32_t k = 0; name != NULL && k < spec->index_count; k++) {
+            if (spec->indexes[k].id < t->next_index_id &&
+                strcmp(spec->indexes[k].name, name) == 0) {
+                (void)json_array_append(kept, pair);
+            }
+        }
+    }
+    duplicates_set(&t->index_checks, kept);
+}
+
+/* The id that the check of `spec` has until the stored items have passed it, or 0. */
+static uint32_t check_number(struct meta_table *t, const struct meta_spec *spec, uint32_t *next_id)
+{
+    if (strcmp(spec->check, t->spec.check) == 0) {
+        return t->index_checks.check_id;
+    }
+    refusal_forget(&t->index_checks, CHECK_NAME);
+    return spec->check[0] == '\0' ? 0 : (*next_id)++;
+}
+
 void index_checks_alter(const struct meta_work *w, struct meta_table *t, struct meta_spec *spec,
-                        uint32_t next_id, int checks_new)
+                        uint32_t *next_id, int checks_new)
 {
     struct meta_index_checks *c = &t->index_checks;
+    uint32_t check_id = check_number(t, spec, next_id);
     json_t *change, *changes, *drops;
 
     for (uint32_t i = 0; i < spec->index_count; i++) {
@@ -276,11 +359,16 @@ void index_checks_alter(const struct meta_work *w, struct meta_table *t, struct 
             refusal_forget(c, spec->indexes[i].name);
         }
     }
+    if (c->duplicates != NULL) {
+        duplicates_sift(t, spec);
+    }
+    checks_new |= check_id >= t->next_index_id;
     if (c->unchecked_from == 0 && !checks_new) {
         return;
     }
     drops = checks_new && w->level >= KVS_LEVEL_LATE_DROPS ? drops_defer(t, spec) : NULL;
-    change = change_new(t, spec, next_id);
+    change = change_new(t, spec, *next_id);
+    c->check_id = check_id;
     if (drops != NULL) {
         (void)json_object_set_new(change, "drops", drops);
     }
@@ -290,9 +378,32 @@ void index_checks_alter(const struct meta_work *w, struct meta_table *t, struct 
     }
     json_decref(change);
     c->unchecked_from =
-        first_from(spec, c->unchecked_from != 0 ? c->unchecked_from : t->next_index_id);
+        first_open(c, spec, c->unchecked_from != 0 ? c->unchecked_from : t->next_index_id);
     drops_finish(c, changes, spec);
     changes_set(c, spec, changes);
+}
+
+/* ---- scans ----------------------------------------------------------------------------------- */
+
+void index_scan_order(const struct meta_work *w, struct meta_table *t)
+{
+    if (spec_uniqueness(&t->spec) != UNIQUE_NOWHERE && !state_is_copy(t)) {
+        t->index_checks.scan.id = w->s->version + 1;
+        t->index_checks.scan.from = 1;
+        t->changed = w->s->version + 1;
+    }
+}
+
+/* Whether an unchecked index up to this id is unique. */
+static int needs_scan(const struct meta_table *t, uint64_t id)
+{
+    for (const struct meta_index *ix = t->spec.indexes; ix < t->spec.indexes + t->spec.index_count;
+         ix++) {
+        if (ix->unique != UNIQUE_NOWHERE && ix->id <= id && is_unchecked(&t->index_checks, ix)) {
+            return 1;
+        }
+    }
+    return 0;
 }
 
 /* ---- undoing a change ------------------------------------------------------------------------ */
@@ -338,7 +449,14 @@ static void settings_return(struct meta_work *w, struct meta_table *t, const jso
     table_settle(w, t);
 }
 
-/* `refused` is the name of the index that is the cause, and has been removed already. */
+static void check_remove(struct meta_table *t)
+{
+    memset(t->spec.check, 0, sizeof t->spec.check);
+    t->index_checks.check_id = 0;
+}
+
+/* `refused` is the name of the index that is the cause, or CHECK_NAME. That has been removed
+ * already. */
 static void change_undo(struct meta_work *w, struct meta_table *t, const json_t *change,
                         const char *refused)
 {
@@ -346,8 +464,16 @@ static void change_undo(struct meta_work *w, struct meta_table *t, const json_t 
     json_t *index;
     size_t i;
 
-    (void)snprintf(reason, sizeof reason, "the same change added the index '%s', which was refused",
-                   refused);
+    if (strcmp(refused, CHECK_NAME) == 0) {
+        (void)snprintf(reason, sizeof reason, "the same change set a check, which was refused");
+    } else {
+        (void)snprintf(reason, sizeof reason,
+                       "the same change added the index '%s', which was refused", refused);
+    }
+    if (t->index_checks.check_id != 0 && change_has_added(change, t->index_checks.check_id)) {
+        refusal_note(&t->index_checks, CHECK_NAME, reason);
+        check_remove(t);
+    }
     for (uint32_t at = t->spec.index_count; at-- > 0;) {
         if (change_has_added(change, t->spec.indexes[at].id)) {
             refusal_note(&t->index_checks, t->spec.indexes[at].name, reason);
@@ -357,8 +483,17 @@ static void change_undo(struct meta_work *w, struct meta_table *t, const json_t 
     json_array_foreach(json_object_get(change, "indexes"), i, index)
     {
         index_return(t, index);
+        if (json_object_get(index, "unique") != NULL) {
+            index_scan_order(w, t); /* writes have not kept it meanwhile */
+        }
     }
     settings_return(w, t, json_object_get(change, "settings"));
+    if (spec_risks_duplicates(&t->spec)) { /* a later change has chosen one of the two */
+        json_t *always = json_pack("{s:s}", "durability", "always");
+
+        settings_return(w, t, always);
+        json_decref(always);
+    }
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */
@@ -368,7 +503,10 @@ static void checks_advance(struct meta_table *t, uint64_t from)
 {
     struct meta_index_checks *c = &t->index_checks;
 
-    c->unchecked_from = first_from(&t->spec, from);
+    if (c->check_id < from) {
+        c->check_id = 0;
+    }
+    c->unchecked_from = first_open(c, &t->spec, from);
     changes_set(c, &t->spec, json_incref(c->changes));
 }
 
@@ -392,20 +530,12 @@ static struct meta_table *table_of(struct meta_work *w, const json_t *cmd, uint6
                : NULL;
 }
 
-/* {"op":"index.pass","table":id,"index":id}: all items fit the indexes up to this one. */
-int index_pass(struct meta_work *w, const json_t *cmd)
+/* The indexes up to this id stay for good. */
+static void checks_pass(const struct meta_work *w, struct meta_table *t, uint64_t id)
 {
-    uint64_t id;
-    struct meta_table *t = table_of(w, cmd, &id);
-    uint32_t count;
-    json_t *changes;
+    uint32_t count = t->spec.index_count;
+    json_t *changes = json_incref(t->index_checks.changes);
 
-    if (t == NULL) {
-        return KVS_ECONFLICT;
-    }
-    t = state_own(w->s, t);
-    count = t->spec.index_count;
-    changes = json_incref(t->index_checks.changes);
     checks_advance(t, id + 1);
     drops_finish(&t->index_checks, changes, &t->spec);
     json_decref(changes);
@@ -413,30 +543,44 @@ int index_pass(struct meta_work *w, const json_t *cmd)
         t->alter_count++;
         t->altered_at = w->now;
     }
+}
+
+/* {"op":"index.pass","table":id,"index":id}: all items fit the indexes up to this one. */
+int index_pass(struct meta_work *w, const json_t *cmd)
+{
+    uint64_t id;
+    struct meta_table *t = table_of(w, cmd, &id);
+
+    if (t == NULL || t->index_checks.scan.id != 0) {
+        return KVS_ECONFLICT;
+    }
+    t = state_own(w->s, t);
+    if (needs_scan(t, id)) {
+        t->index_checks.scan = (struct index_scan){.id = w->s->version + 1,
+                                                   .from = t->index_checks.unchecked_from,
+                                                   .through = (uint32_t)id};
+    } else {
+        checks_pass(w, t, id);
+    }
     t->changed = w->s->version + 1;
     return 0;
 }
 
-/* {"op":"index.refuse","table":id,"index":id,"reason":".."} */
-int index_refuse(struct meta_work *w, const json_t *cmd)
+/* Removes the index or the check with this id, and undoes its change. */
+static void checks_refuse(struct meta_work *w, struct meta_table *t, uint64_t id,
+                          const char *reason)
 {
-    const char *reason = command_text(cmd, "reason", INDEX_REASON_SIZE - 1);
-    uint64_t id;
-    struct meta_table *t = table_of(w, cmd, &id);
-    char name[KVS_TABLE_NAME_SIZE_MAX + 1];
+    const struct meta_index *ix = index_by_id(&t->spec, id);
+    char name[KVS_TABLE_NAME_SIZE_MAX + 1] = CHECK_NAME;
     const json_t *change;
-    uint32_t at = 0;
     size_t i;
 
-    while (t != NULL && at < t->spec.index_count && t->spec.indexes[at].id != id) {
-        at++;
+    if (ix != NULL) {
+        memcpy(name, ix->name, sizeof name);
+        index_remove(&t->spec, (uint32_t)(ix - t->spec.indexes));
+    } else {
+        check_remove(t);
     }
-    if (t == NULL || at == t->spec.index_count || reason == NULL) {
-        return KVS_ECONFLICT;
-    }
-    t = state_own(w->s, t);
-    memcpy(name, t->spec.indexes[at].name, sizeof name);
-    index_remove(&t->spec, at);
     json_array_foreach(t->index_checks.changes, i, change)
     {
         if (change_has_added(change, id)) {
@@ -447,6 +591,72 @@ int index_refuse(struct meta_work *w, const json_t *cmd)
     checks_advance(t, t->index_checks.unchecked_from);
     t->alter_count++;
     t->altered_at = w->now;
+}
+
+/* {"op":"index.refuse","table":id,"index":id,"reason":".."} */
+int index_refuse(struct meta_work *w, const json_t *cmd)
+{
+    const char *reason = command_text(cmd, "reason", INDEX_REASON_SIZE - 1);
+    uint64_t id;
+    struct meta_table *t = table_of(w, cmd, &id);
+
+    if (t == NULL || reason == NULL ||
+        (index_by_id(&t->spec, id) == NULL && id != t->index_checks.check_id)) {
+        return KVS_ECONFLICT;
+    }
+    t = state_own(w->s, t);
+    checks_refuse(w, t, id, reason);
+    t->changed = w->s->version + 1;
+    return 0;
+}
+
+/* Refuses the unchecked indexes that have duplicates, and returns the duplicates of the others. */
+static json_t *pairs_judge(struct meta_work *w, struct meta_table *t, const json_t *pairs)
+{
+    json_t *kept = json_array(), *pair;
+    size_t i;
+
+    json_array_foreach(pairs, i, pair)
+    {
+        const struct meta_index *ix = index_by_id(&t->spec, number_at(pair, "index"));
+        const char *reason = command_text(pair, "reason", INDEX_REASON_SIZE - 1);
+
+        if (ix == NULL || reason == NULL) {
+            continue;
+        }
+        if (is_unchecked(&t->index_checks, ix)) {
+            checks_refuse(w, t, ix->id, reason);
+        } else if (json_array_size(kept) < DUPLICATES_MAX) {
+            (void)json_array_append_new(
+                kept, json_pack("{s:s, s:s}", "index", ix->name, "reason", reason));
+        }
+    }
+    return kept;
+}
+
+/* {"op":"index.scanned","table":id,"scan":id,"duplicates":[{"index":id,"reason":".."}..]} */
+int index_scanned(struct meta_work *w, const json_t *cmd)
+{
+    struct meta_table *t = state_table_by_id(w->s, number_at(cmd, "table"));
+    struct index_scan scan;
+    json_t *duplicates;
+
+    if (t == NULL || w->s->split.table == t->id || t->index_checks.scan.id == 0 ||
+        t->index_checks.scan.id != number_at(cmd, "scan")) {
+        return KVS_ECONFLICT;
+    }
+    t = state_own(w->s, t);
+    scan = t->index_checks.scan;
+    t->index_checks.scan = (struct index_scan){0};
+    duplicates = pairs_judge(w, t, json_object_get(cmd, "duplicates"));
+    if (scan.from == 1) {
+        duplicates_set(&t->index_checks, duplicates);
+    } else {
+        json_decref(duplicates);
+    }
+    if (t->index_checks.unchecked_from != 0 && t->index_checks.unchecked_from <= scan.through) {
+        checks_pass(w, t, scan.through);
+    }
     t->changed = w->s->version + 1;
     return 0;
 }
@@ -472,6 +682,18 @@ json_t *index_checks_save(const struct meta_table *t, json_t *take_o)
     if (c->changes != NULL) {
         rc |= json_object_set_new(take_o, "unchecked_changes", json_deep_copy(c->changes));
     }
+    if (c->check_id != 0) {
+        rc |= json_object_set_new(take_o, "check_id", json_integer(c->check_id));
+    }
+    if (c->scan.id != 0) {
+        rc |= json_object_set_new(take_o, "scan",
+                                  json_pack("{s:I, s:I, s:I}", "id", (json_int_t)c->scan.id, "from",
+                                            (json_int_t)c->scan.from, "through",
+                                            (json_int_t)c->scan.through));
+    }
+    if (c->duplicates != NULL) {
+        rc |= json_object_set_new(take_o, "duplicates", json_deep_copy(c->duplicates));
+    }
     if (rc != 0) {
         json_decref(take_o);
         return NULL;
@@ -483,14 +705,15 @@ int index_checks_inherit(const json_t *saved, struct meta_spec *spec, uint32_t *
                          struct meta_index_checks *ret)
 {
     const json_t *changes = json_object_get(saved, "unchecked_changes"), *change;
-    uint64_t highest = 0;
+    uint64_t check_id = spec->check[0] == '\0' ? 0 : number_at(saved, "check_id");
+    uint64_t highest = check_id;
     size_t k;
 
     for (uint32_t i = 0; i < spec->index_count; i++) {
         uint64_t id = number_at(json_array_get(json_object_get(saved, "indexes"), i), "id");
 
         spec->indexes[i].id = (uint32_t)id;
-        if (id == 0 || index_by_id(spec, id) != &spec->indexes[i]) {
+        if (id == 0 || id == check_id || index_by_id(spec, id) != &spec->indexes[i]) {
             return KVS_EINVAL;
         }
         highest = id > highest ? id : highest;
@@ -503,8 +726,26 @@ int index_checks_inherit(const json_t *saved, struct meta_spec *spec, uint32_t *
         return KVS_EINVAL;
     }
     *next_id = (uint32_t)highest + 1;
-    ret->unchecked_from = first_from(spec, number_at(saved, "unchecked_from"));
+    ret->check_id = (uint32_t)check_id;
+    ret->unchecked_from = first_open(ret, spec, number_at(saved, "unchecked_from"));
     changes_set(ret, spec, json_deep_copy(changes));
+    return 0;
+}
+
+static int rules_load(const json_t *o, struct meta_index_checks *c)
+{
+    const json_t *scan = json_object_get(o, "scan");
+    uint64_t check_id = 0, from = 0, through = 0;
+
+    if (command_u64(o, "check_id", UINT32_MAX, &check_id) != 0 ||
+        command_u64(scan, "id", INT64_MAX, &c->scan.id) != 0 ||
+        command_u64(scan, "from", UINT32_MAX, &from) != 0 ||
+        command_u64(scan, "through", UINT32_MAX, &through) != 0) {
+        return KVS_ECORRUPT;
+    }
+    c->check_id = (uint32_t)check_id;
+    c->scan.from = (uint32_t)from;
+    c->scan.through = (uint32_t)through;
     return 0;
 }
 
@@ -515,7 +756,7 @@ int index_checks_load(const json_t *o, struct meta_table *t)
     uint64_t from = 0;
 
     if (command_u64(o, "unchecked_from", UINT32_MAX, &from) != 0 ||
-        json_array_size(list) > INDEX_REFUSALS_MAX) {
+        json_array_size(list) > INDEX_REFUSALS_MAX || rules_load(o, c) != 0) {
         return KVS_ECORRUPT;
     }
     c->unchecked_from = (uint32_t)from;
@@ -530,5 +771,12 @@ int index_checks_load(const json_t *o, struct meta_table *t)
         memcpy(c->refusals[i].reason, reason, strlen(reason));
     }
     c->changes = json_incref(json_object_get(o, "unchecked_changes"));
+    c->duplicates = json_incref(json_object_get(o, "duplicates"));
     return 0;
+}
+
+void index_checks_fini(struct meta_index_checks *c)
+{
+    json_decref(c->changes);
+    json_decref(c->duplicates);
 }

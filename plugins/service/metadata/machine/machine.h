@@ -253,16 +253,20 @@ int procedure_note(struct meta_work *w, const json_t *cmd);
 void procedures_save(const struct meta_state *s, json_t *root);
 int procedures_load(struct meta_state *s, const json_t *root);
 /* index_checks.c. The first is for table.alter, before the table gets `spec`, in which it may keep
- * or drop indexes. */
+ * or drop indexes. A new check takes *next_id. */
 void index_checks_alter(const struct meta_work *w, struct meta_table *t, struct meta_spec *spec,
-                        uint32_t next_id, int checks_new);
+                        uint32_t *next_id, int checks_new);
 /* For the copy of a table that was saved during a check. Gives the indexes of `spec` their saved
  * ids, and fills in *ret, which must be empty. Returns 0 or KVS_EINVAL. */
 int index_checks_inherit(const json_t *saved, struct meta_spec *spec, uint32_t *next_id,
                          struct meta_index_checks *ret);
 int index_pass(struct meta_work *w, const json_t *cmd);
 int index_refuse(struct meta_work *w, const json_t *cmd);
+int index_scanned(struct meta_work *w, const json_t *cmd);
+/* U19: has all unique indexes of the table scanned for duplicates, if it has any. */
+void index_scan_order(const struct meta_work *w, struct meta_table *t);
 int index_checks_load(const json_t *o, struct meta_table *t);
+void index_checks_fini(struct meta_index_checks *c);
 /* settings.c */
 int settings_set(struct meta_work *w, const json_t *cmd);
 int leases_shorten(struct meta_work *w, const json_t *cmd);

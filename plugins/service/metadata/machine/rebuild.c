@@ -175,7 +175,7 @@ static int definition_take(json_t *view, struct meta_table *t)
         "id", "ttl_ms", "state", "created_at", "hash", "alter_count", "altered_at", "first_id",
         "roots", "split_at", "formers", "rename_count", "former_names", "leaving_epochs",
         "renewals", "copy_for", "filling", "unchecked_from", "unchecked_changes",
-        "refused_indexes"};
+        "refused_indexes", "check_id", "scan", "duplicates"};
     /* clang-format on */
     const char *seed = command_text(json_object_get(view, "hash"), "seed", 20);
     uint64_t id = 0;
@@ -219,7 +219,7 @@ static int table_take(struct meta_state *s, const json_t *o, const struct cast *
     if (rc != 0 || read.id == 0 || read.id >= next_id || state_table_by_id(s, read.id) != NULL ||
         json_array_size(partitions) != read.spec.partitions || s->table_count == META_TABLE_MAX ||
         (s->table_count > 0 && strcmp(s->tables[s->table_count - 1]->name, read.name) >= 0)) {
-        json_decref(read.index_checks.changes);
+        index_checks_fini(&read.index_checks);
         return KVS_EINVAL;
     }
     t = state_must_alloc(s, sizeof *t);

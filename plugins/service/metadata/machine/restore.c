@@ -220,6 +220,7 @@ void restore_named(struct meta_work *w, struct meta_table *t, int replaces)
     if (was_copy) {
         t->restore.stage = replaces ? RESTORE_REPLACED : RESTORE_DONE;
         t->created_at = w->now;
+        index_scan_order(w, t);
     }
 }
 

@@ -14,6 +14,7 @@
  *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
  *               "alter_count":N,"altered_at":N,"unsynced_until":N,        likewise
  *               "unchecked_from":id,"refused_indexes":[{"name","reason"}..],  likewise
+ *               "check_id":id,"scan":{..},"duplicates":[..],              likewise
  *               "unchecked_changes":[..],                                 likewise; index_checks.c
  *               "leaving_epochs":[..],"renewals":[{"from","to"}..],       likewise
  *               "procedures":N,"archived":1,"factor_meant":1,             likewise

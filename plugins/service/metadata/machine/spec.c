@@ -11,7 +11,7 @@
 #include "state.h"
 #include "table_settings.h"
 
-enum setting_kind { KIND_COUNT, KIND_WORD, KIND_TTL, KIND_PLUGIN };
+enum setting_kind { KIND_COUNT, KIND_WORD, KIND_TTL, KIND_PLUGIN, KIND_TEXT, KIND_FLAG };
 
 struct table_setting {
     const char *name;
@@ -51,7 +51,17 @@ static const char *const INDEX_MEMBERS[] = {"name", "type", "path", "unique", "i
 static const char *const INDEX_TYPES[] = {"string", "number", NULL};
 static const char *const UNIQUE_WORDS[] = {"partition_key", "table", NULL}; /* enum meta_unique */
 
-/* The value of a setting that is not a PLUGIN. */
+static int is_text(const struct table_setting *s)
+{
+    return s->kind == KIND_PLUGIN || s->kind == KIND_TEXT;
+}
+
+static const char *text_fallback(const struct table_setting *s)
+{
+    return s->kind == KIND_PLUGIN ? s->plugin : "";
+}
+
+/* The value of a setting that is no text. */
 static uint64_t number_get(const struct meta_spec *spec, const struct table_setting *s)
 {
     const void *at = (const char *)spec + s->offset;
@@ -101,8 +111,8 @@ void spec_defaults(struct meta_spec *spec, uint32_t active_nodes)
 {
     memset(spec, 0, sizeof *spec);
     for (const struct table_setting *s = ROWS; s < ROWS_END; s++) {
-        if (s->kind == KIND_PLUGIN) {
-            (void)copy_text((char *)spec + s->offset, s->size, s->plugin);
+        if (is_text(s)) {
+            (void)copy_text((char *)spec + s->offset, s->size, text_fallback(s));
         } else {
             number_set(spec, s, s->fallback);
         }
@@ -162,6 +172,20 @@ static int parse_plugin_name(const json_t *v, const char *member, char *dst, siz
         copy_text(dst, size, text) != 0) {
         return kvs_err(err, KVS_EINVAL, "'%s' must be the name of a plugin", member);
     }
+    return 0;
+}
+
+static int parse_text(const json_t *v, const char *member, char *dst, size_t size,
+                      struct kvs_error *err)
+{
+    size_t len = json_string_length(v);
+
+    if (!json_is_string(v) || len >= size || strlen(json_string_value(v)) != len) {
+        return kvs_err(err, KVS_EINVAL, "'%s' must be a text of at most %zu bytes", member,
+                       size - 1);
+    }
+    memset(dst, 0, size);
+    memcpy(dst, json_string_value(v), len);
     return 0;
 }
 
@@ -438,6 +462,14 @@ static int parse_value(const struct table_setting *s, const json_t *v, struct me
     switch (s->kind) {
     case KIND_PLUGIN:
         return parse_plugin_name(v, s->name, (char *)spec + s->offset, s->size, err);
+    case KIND_TEXT:
+        return parse_text(v, s->name, (char *)spec + s->offset, s->size, err);
+    case KIND_FLAG:
+        if (!json_is_boolean(v)) {
+            return kvs_err(err, KVS_EINVAL, "'%s' must be true or false", s->name);
+        }
+        n = json_is_true(v);
+        break;
     case KIND_COUNT:
         rc = parse_count(v, s->name, s->min, s->max, &n, err);
         break;
@@ -613,12 +645,15 @@ static json_t *indexes_json(const struct meta_spec *spec)
 
 static json_t *setting_json(const struct meta_spec *spec, const struct table_setting *s)
 {
-    uint64_t n = s->kind == KIND_PLUGIN ? 0 : number_get(spec, s);
+    uint64_t n = is_text(s) ? 0 : number_get(spec, s);
     char ttl[32];
 
     switch (s->kind) {
     case KIND_PLUGIN:
+    case KIND_TEXT:
         return json_string((const char *)spec + s->offset);
+    case KIND_FLAG:
+        return json_boolean(n != 0);
     case KIND_WORD:
         return json_string(s->words[n]);
     case KIND_TTL:
@@ -630,8 +665,8 @@ static json_t *setting_json(const struct meta_spec *spec, const struct table_set
 
 static int is_default(const struct meta_spec *spec, const struct table_setting *s)
 {
-    return s->kind == KIND_PLUGIN ? strcmp((const char *)spec + s->offset, s->plugin) == 0
-                                  : number_get(spec, s) == s->fallback;
+    return is_text(s) ? strcmp((const char *)spec + s->offset, text_fallback(s)) == 0
+                      : number_get(spec, s) == s->fallback;
 }
 
 json_t *spec_json(const struct meta_spec *spec)

@@ -301,6 +301,28 @@ static void put_given(struct kvs_buf *b, struct partition *p, const struct log_c
     }
 }
 
+/* U21. Only the value of a put can follow a page of the lean form, so this one is always in the
+ * JSON. */
+static void put_previous(struct kvs_buf *b, const struct log_change *c, enum value_form form)
+{
+    if (c->previous == PREVIOUS_LOST) {
+        kvs_buf_append_str(b, ",\"previous_lost\":true");
+    }
+    if (c->previous != PREVIOUS_KEPT) {
+        return;
+    }
+    kvs_buf_append_str(b, ",\"previous\":{");
+    if (form == VALUE_OMITTED) {
+        put_number(b, "\"value_bytes\":", c->value.len);
+    } else {
+        kvs_json_bytes_member(b, "value", c->value);
+    }
+    if (c->content_type.len > 0) {
+        put_content_type(b, c->content_type);
+    }
+    kvs_buf_append_str(b, "}");
+}
+
 void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
                    const struct log_change *c, enum value_form form)
 {
@@ -331,9 +353,10 @@ void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
     }
     if (is_lean) {
         put_size(b, c->value, c->content_type);
-    } else if (c->content_type.len > 0) {
+    } else if (has_value && c->content_type.len > 0) {
         put_content_type(b, c->content_type);
     }
+    put_previous(b, c, form);
     if (c->expires_at_ms != 0) {
         put_number(b, ",\"expires_at\":", c->expires_at_ms);
     } else if (c->kind == CHANGE_TOUCH) {
@@ -424,6 +447,7 @@ void problem_of(const struct write_op *op, uint64_t limit, struct kvs_problem *r
                         "an item is held by a transaction that is not finished: try again"},
         [WRITE_DUPLICATE] = {{.status = 409, .code = "duplicate"},
                              "another item has this value of a unique index"},
+        [WRITE_CHECK_FAILED] = {{.status = 409, .code = "check_failed"}, CHECK_FAILED},
         [WRITE_TOO_COSTLY] = {{.status = 413, .code = "too_large"}, TOO_COSTLY},
     };
 

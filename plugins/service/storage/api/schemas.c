@@ -47,13 +47,17 @@ const struct kvs_schema STORAGE_SCHEMAS[] = {
     {"LivePage", "{reset?: boolean, changes: [{id: string, sort_desc?: string (It takes the place "
                  "of `sort` in descending order.), sort?: string (Its order is that of the "
                  "query.), item?: Item}], ready?: boolean, next: string}"},
-    {"ChangePage", "{next: string, recent?: object (Only for the archive.), changes: [{partition?: "
-                   "integer, kind: "
-                   "'copy'|'copied'|'put'|'touch'|'delete'|'expire', value_bytes?: integer, " ITEM
-                   "?: string, version?: string, expires_at?: integer|null, indexes?: object, "
-                   "written_at?: integer, transaction?: {id: string, changes: integer (How many "
-                   "it has in this table.), tables: string (Only for the archive.)}, "
-                   "continued?: boolean}]}"},
+    {"ChangePage",
+     "{next: string, recent?: object (Only for the archive.), changes: [{partition?: "
+     "integer, kind: "
+     "'copy'|'copied'|'put'|'touch'|'delete'|'expire', value_bytes?: integer, " ITEM
+     "?: string, version?: string, expires_at?: integer|null, indexes?: object, "
+     "written_at?: integer, transaction?: {id: string, changes: integer (How many "
+     "it has in this table.), tables: string (Only for the archive.)}, "
+     "previous?: {value?: string, value_base64?: string, value_bytes?: integer, content_type?: "
+     "string} "
+     "(With keep_previous: what a delete or an expiry has removed.), previous_lost?: boolean "
+     "(There was no room to keep that.), continued?: boolean}]}"},
     {"LogPage", "{from: integer, next?: integer, changes: [object]}"},
     {"BatchOperations", "[{" OPERATION "}] ..10000"},
     {"BatchGets", "[{" READING "}] ..10000"},

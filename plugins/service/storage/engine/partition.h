@@ -68,7 +68,18 @@ struct secondary_def {
     struct index_paths members; /* if the path is no JSON Pointer. COMPOUND has several */
     uint32_t is_unchecked;      /* J15: it is dropped if a stored item does not fit it */
     uint32_t unique;            /* enum uniqueness, once writes have to keep it (U18) */
+    uint32_t awaits_scan; /* U18: it is unchecked and meant to be unique, so it answers no query */
 };
+
+/* U13: the filters that every new value must pass. A text is NULL if there is none. */
+struct table_checks {
+    const char *text;
+    const char *former;    /* U18: it returns if the change that has replaced it is undone */
+    uint32_t unchecked_id; /* the stored items have yet to pass `text`; see index_findings. Or 0 */
+};
+
+/* With this, the `detail` of WRITE_CHECK_FAILED begins. */
+#define CHECK_FAILED "the value does not pass the table's check"
 
 struct table_limits {
     uint64_t max_value_bytes;
@@ -88,7 +99,8 @@ struct table_limits {
     uint32_t is_frozen;       /* S4: it serves nothing, and a leader writes only empty records */
     uint32_t rename_count;
     struct renewals renewals;
-    uint32_t is_copy; /* B2: a restore fills it, so procedures get no upkeep */
+    uint32_t keeps_previous; /* U21: the record of a delete has the value that it removes */
+    uint32_t is_copy;        /* B2: a restore fills it, so procedures get no upkeep */
 };
 
 /* A link in a ring of watches (struct partition_watch), or the head of the ring. */
@@ -168,6 +180,7 @@ struct partition_conf {
     uint64_t idempotency_count_max;          /* by default 100,000 */
     const struct secondary_def *secondaries; /* [secondary_count] */
     uint32_t secondary_count;
+    struct table_checks checks; /* its texts are copied */
 };
 
 static inline int journal_inherits(const struct kvs_persistence_ops *journal)
@@ -224,6 +237,7 @@ enum write_result {
     WRITE_HELD,         /* T7: an intent holds the item; see `detail` */
     WRITE_CHECKED,      /* the conditions of a check hold */
     WRITE_DUPLICATE,    /* U14: another item has its value of a unique index; see `detail` */
+    WRITE_CHECK_FAILED, /* U13: the new value does not pass the table's check; see `detail` */
 };
 
 struct index_value { /* a value for an index, given with an item */
@@ -292,8 +306,9 @@ struct write_op {
     uint32_t place;             /* see write_batch.root */
     enum text_state text_state; /* of the value of a put */
     uint32_t sets_expiry;
-    uint32_t is_settled; /* J17: an earlier attempt has its final result */
-    uint32_t upserts;    /* D1: for `forms`, a missing item counts as {} */
+    uint32_t is_settled;     /* J17: an earlier attempt has its final result */
+    uint32_t loses_previous; /* set by the engine: its record has no room for that (U21) */
+    uint32_t upserts;        /* D1: for `forms`, a missing item counts as {} */
     /* J16: if a request gets an item and then changes it, those operations share this place, which
      * has the reason why the get lacks its value, or WRITE_NONE. Otherwise it is NULL. */
     uint32_t *unread;
@@ -309,7 +324,7 @@ static inline int op_only_reads(const struct write_op *op)
 static inline int op_has_detail(const struct write_op *op)
 {
     return op->result == WRITE_PATCH_FAILED || op->result == WRITE_BAD_INDEX ||
-           op->result == WRITE_DUPLICATE;
+           op->result == WRITE_DUPLICATE || op->result == WRITE_CHECK_FAILED;
 }
 
 /* Whether the operation was refused because of the item, and not for lack of space. */
@@ -745,7 +760,7 @@ const char *partition_building(const struct partition *p, uint32_t i, uint64_t *
 /* The number of items with a value at the path of an index that it cannot store. Until a change is
  * committed, both versions count. */
 uint64_t partition_left_out(const struct partition *p, uint32_t secondary_id);
-/* J15: what a leader knows about the unchecked indexes. */
+/* J15: what a leader knows about the unchecked indexes. An unchecked check counts as one. */
 struct index_findings {
     uint32_t passed;    /* all items fit the indexes up to this id */
     uint32_t unfit;     /* the id of an index that an item does not fit, or 0 */
@@ -754,6 +769,7 @@ struct index_findings {
 struct index_findings partition_index_findings(const struct partition *p);
 /* Returns 0 if the index is unknown, 1 if it is being built, 2 if it is ready. */
 uint32_t partition_secondary_state(struct partition *p, uint32_t secondary_id);
+void partition_checks_set(struct partition *p, const struct table_checks *checks);
 void partition_limits_set(struct partition *p, const struct table_limits *limits);
 
 /* Starts a snapshot, which is written in slices while the partition is in use. Each slice reads

@@ -135,7 +135,8 @@ struct partition {
     struct log log;
 
     struct answers answers;
-    struct holds *holds; /* NULL unless a transaction is under way, or has just been */
+    struct holds *holds;   /* NULL unless a transaction is under way, or has just been */
+    struct checks *checks; /* NULL unless its table has one */
     struct counts counts;
     struct tally tally;
     struct item_walk skew_walk;

@@ -13,7 +13,22 @@ static int is_unchecked(const struct table *t, uint32_t id)
             return (int)t->secondaries[i].is_unchecked;
         }
     }
-    return 0;
+    return id != 0 && id == t->check_id;
+}
+
+json_t *index_scan_result(const struct storage *s, const struct table *t)
+{
+    json_t *result;
+    size_t i;
+
+    json_array_foreach(s->scan_results, i, result)
+    {
+        if (json_integer_value(json_object_get(result, "table")) == t->id &&
+            (uint64_t)json_integer_value(json_object_get(result, "id")) == t->scan_id) {
+            return result;
+        }
+    }
+    return NULL;
 }
 
 void index_checks_note(const struct table *t, struct part *part)
@@ -28,7 +43,7 @@ void index_checks_note(const struct table *t, struct part *part)
 }
 
 /* Returns NULL if this server leads no partition of the table. */
-static json_t *table_report(const struct map *m, const struct table *t)
+static json_t *table_report(const struct storage *s, const struct map *m, const struct table *t)
 {
     uint32_t passed = UINT32_MAX, unfit = 0, count = 0;
     const char *reason = NULL;
@@ -50,9 +65,9 @@ static json_t *table_report(const struct map *m, const struct table *t)
     if (count == 0) {
         return NULL;
     }
-    return json_pack("{s:I, s:I, s:I, s:I, s:s*}", "table", (json_int_t)t->id, "version",
+    return json_pack("{s:I, s:I, s:I, s:I, s:s*, s:O*}", "table", (json_int_t)t->id, "version",
                      (json_int_t)m->version, "passed", (json_int_t)passed, "unfit",
-                     (json_int_t)unfit, "reason", reason);
+                     (json_int_t)unfit, "reason", reason, "scan", index_scan_result(s, t));
 }
 
 json_t *index_checks_report(const struct storage *s)
@@ -61,7 +76,8 @@ json_t *index_checks_report(const struct storage *s)
     json_t *list = NULL;
 
     for (uint32_t i = 0; i < m->table_count; i++) {
-        json_t *report = m->tables[i]->unchecked_from == 0 ? NULL : table_report(m, m->tables[i]);
+        const struct table *t = m->tables[i];
+        json_t *report = t->unchecked_from == 0 && t->scan_id == 0 ? NULL : table_report(s, m, t);
 
         if (report != NULL) {
             list = list == NULL ? json_array() : list;

@@ -90,8 +90,53 @@ static enum uniqueness uniqueness_of(const json_t *index)
     return *text_at(index, "unique") == '\0' ? UNIQUE_NOT : UNIQUE_IN_PARTITION_KEY;
 }
 
-static int read_secondaries(struct storage *s, struct table *t, const json_t *list)
+/* U18: writes keep a new unique index once it is built everywhere, which its scan shows. */
+static void read_uniqueness(const struct table *t, const json_t *index, const json_t *scan,
+                            struct secondary_def *d)
 {
+    d->unique = t->limits.is_copy ? UNIQUE_NOT : uniqueness_of(index);
+    d->awaits_scan = d->unique != UNIQUE_NOT && d->is_unchecked && d->path[0] != '\0';
+    if (d->awaits_scan && d->id > number_at(scan, "through")) {
+        d->unique = UNIQUE_NOT;
+    }
+}
+
+/* Either text may be NULL. */
+static int checks_copy(struct storage *s, struct table *t, const char *text, const char *former)
+{
+    t->check = text == NULL ? NULL : map_text_copy(s, text);
+    t->former_check = former == NULL ? NULL : map_text_copy(s, former);
+    if ((text != NULL && t->check == NULL) || (former != NULL && t->former_check == NULL)) {
+        return KVS_ENOMEM;
+    }
+    return 0;
+}
+
+static int read_constraints(struct storage *s, struct table *t, const json_t *o)
+{
+    const json_t *change, *former = NULL;
+    size_t i;
+
+    if (t->limits.is_copy) {
+        return 0;
+    }
+    t->limits.keeps_previous = json_is_true(json_object_get(o, "keep_previous"));
+    t->check_id = (uint32_t)number_at(o, "check_id");
+    t->scan_id = number_at(json_object_get(o, "scan"), "id");
+    t->scan_from = (uint32_t)number_at(json_object_get(o, "scan"), "from");
+    json_array_foreach(json_object_get(o, "unchecked_changes"), i, change)
+    {
+        if (!json_is_string(former)) {
+            former = json_object_get(json_object_get(change, "settings"), "check");
+        }
+    }
+    return checks_copy(s, t, json_string_value(json_object_get(o, "check")),
+                       json_string_value(former));
+}
+
+static int read_secondaries(struct storage *s, struct table *t, const json_t *table)
+{
+    const json_t *list = json_object_get(table, "indexes");
     int rc = 0;
 
     t->secondary_count = (uint32_t)json_array_size(list);
@@ -109,7 +154,7 @@ static int read_secondaries(struct storage *s, struct table *t, const json_t *li
         (void)snprintf(d->name, sizeof d->name, "%s", text_at(o, "name"));
         (void)snprintf(d->path, sizeof d->path, "%s", text_at(o, "path"));
         d->is_unchecked = t->unchecked_from != 0 && d->id >= t->unchecked_from;
-        d->unique = t->limits.is_copy ? UNIQUE_NOT : uniqueness_of(o);
+        read_uniqueness(t, o, json_object_get(table, "scan"), d);
         rc = index_path_has_members(d->path) ? read_members(s, d, text_at(o, "type")) : 0;
     }
     return rc;
@@ -235,8 +280,8 @@ static struct table *read_table(struct storage *s, const json_t *o)
     }
     t->definition = map_text_of(s, o, 0);
     if (t->root_count == 0 || t->partition_count % t->root_count != 0 || t->placements == NULL ||
-        t->parts == NULL || t->definition == NULL ||
-        read_secondaries(s, t, json_object_get(o, "indexes")) != 0) {
+        t->parts == NULL || t->definition == NULL || read_secondaries(s, t, o) != 0 ||
+        read_constraints(s, t, o) != 0) {
         table_free(s, t);
         return NULL;
     }
@@ -451,8 +496,8 @@ static struct table *table_copy(struct storage *s, const struct table *old,
     t->placements = kvs_calloc(s->host, &storage_service, n * sizeof *t->placements);
     t->parts = kvs_calloc(s->host, &storage_service, n * sizeof(struct part *));
     t->definition = map_text_copy(s, old->definition);
-    if (t->secondaries == NULL || t->placements == NULL || t->parts == NULL ||
-        t->definition == NULL) {
+    if (checks_copy(s, t, old->check, old->former_check) != 0 || t->secondaries == NULL ||
+        t->placements == NULL || t->parts == NULL || t->definition == NULL) {
         table_free(s, t);
         return NULL;
     }

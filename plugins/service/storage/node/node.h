@@ -199,6 +199,8 @@ int indexes_work(struct part *part, uint32_t max);
  * heartbeat; that is NULL if there are none. */
 void index_checks_note(const struct table *t, struct part *part);
 json_t *index_checks_report(const struct storage *s);
+/* U18: the element of storage.scan_results for the scan that the table wants, or NULL. */
+json_t *index_scan_result(const struct storage *s, const struct table *t);
 /* Why an index with this name was dropped by its check, or NULL. */
 const char *index_checks_refusal(const struct table *t, struct kvs_slice name,
                                  struct kvs_arena *arena);

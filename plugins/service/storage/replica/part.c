@@ -74,6 +74,7 @@ static int conf_fill(struct storage *s, const struct table *t, struct partition_
                                        s->conf->turn_ms * 1000000u};
     conf->idempotency_window_ms = s->conf->idempotency_window_ms;
     conf->idempotency_count_max = (uint64_t)s->conf->idempotency_keys_max;
+    conf->checks = table_checks_of(t);
     conf->secondaries = t->secondaries;
     conf->secondary_count = t->secondary_count;
     conf->cache_bytes = CACHE_BYTES;

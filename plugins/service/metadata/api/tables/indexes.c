@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * Checks new indexes: their paths, which the state machine keeps as text, and what the storage
- * servers say about the stored items (J15). */
+ * Checks new indexes and checks: their paths and filters, which the state machine keeps as text, and
+ * what the storage servers say about the stored items (J15, U18). */
 #include "index_paths.h"
 #include "metadata.h"
+#include "json/forms.h"
 
 static int has_star(const char *pointer)
 {
@@ -23,6 +24,20 @@ static int is_new(const struct meta_index *ix, const struct meta_spec *before)
         }
     }
     return 1;
+}
+
+static int filter_check(struct kvs_request *req, const char *text, struct kvs_error *err)
+{
+    struct parsed_forms *parsed;
+    struct forms_result result;
+
+    /* If the arena fails, the host replaces the response. */
+    if (*text == '\0' || forms_parse(&req->arena, &(struct forms){.where = kvs_slice_str(text)},
+                                     &parsed, &result) == FORMS_DONE) {
+        return 0;
+    }
+    return kvs_err(err, KVS_EINVAL, "'check': %s",
+                   result.detail != NULL ? result.detail : "out of memory");
 }
 
 int indexes_check(struct kvs_request *req, const struct meta_spec *spec,
@@ -45,7 +60,7 @@ int indexes_check(struct kvs_request *req, const struct meta_spec *spec,
             return kvs_err(err, KVS_EINVAL, "'path' of index '%s': %s", ix->name, why.msg);
         }
     }
-    return 0;
+    return filter_check(req, spec->check, err);
 }
 
 /* ---- checks of stored items (J15) ------------------------------------------------------------ */
@@ -77,6 +92,21 @@ static const json_t *report_of(const struct metadata *self, uint32_t slot,
     return NULL;
 }
 
+/* U18: the leader of partition 0 reports when it has finished the scan. */
+static json_t *verdict_on_scan(const struct metadata *self, const struct meta_table *t)
+{
+    int32_t leader = t->partitions[0].leader;
+    const json_t *scan =
+        leader < 0 ? NULL : json_object_get(report_of(self, (uint32_t)leader, t), "scan");
+
+    if (number_of(scan, "id") != t->index_checks.scan.id) {
+        return NULL;
+    }
+    return json_pack("{s:s, s:I, s:I, s:O}", "op", "index.scanned", "table", (json_int_t)t->id,
+                     "scan", (json_int_t)t->index_checks.scan.id, "duplicates",
+                     json_object_get(scan, "duplicates"));
+}
+
 /* Returns the command that the reports about a table call for, or NULL. */
 static json_t *verdict_on(const struct metadata *self, const struct meta_table *t)
 {
@@ -92,6 +122,9 @@ static json_t *verdict_on(const struct metadata *self, const struct meta_table *
                              "reason", json_object_get(report, "reason"));
         }
         passed = timing_at_most(passed, number_of(report, "passed"));
+    }
+    if (t->index_checks.scan.id != 0) {
+        return verdict_on_scan(self, t);
     }
     if (passed < t->index_checks.unchecked_from) {
         return NULL;
@@ -112,8 +145,8 @@ void indexes_heard(struct metadata *self, uint32_t slot, json_t *reports)
             state_table_by_id(s, number_of(json_array_get(reports, i), "table"));
         json_t *command;
 
-        if (t == NULL || t->index_checks.unchecked_from == 0 || s->split.table == t->id ||
-            state_is_set_back(s)) {
+        if (t == NULL || (t->index_checks.unchecked_from == 0 && t->index_checks.scan.id == 0) ||
+            s->split.table == t->id || state_is_set_back(s)) {
             continue;
         }
         command = verdict_on(self, t);

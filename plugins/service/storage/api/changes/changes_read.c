@@ -92,7 +92,12 @@ static void take(void *arg, const struct log_change *c)
     if (f->is_live) {
         fail(sh, live_take(&k->judge, c));
     } else {
-        render_change(&sh->out, k->p, k->of->partition, c, f->values ? form : VALUE_OMITTED);
+        struct log_change shown = *c;
+
+        if (f->is_traced) { /* the archive has no use for removed values */
+            shown.previous = PREVIOUS_UNWANTED;
+        }
+        render_change(&sh->out, k->p, k->of->partition, &shown, f->values ? form : VALUE_OMITTED);
         kvs_buf_append_str(&sh->out, "\n");
     }
     if (sh->out.len == size) {

@@ -4,7 +4,8 @@
  * only if that comes in one piece, and in a dry run, which asks last. */
 #include "api/restore/restore.h"
 
-#define ALIVE_NS UINT64_C(15000000000) /* B5 */
+#define ALIVE_NS    UINT64_C(15000000000) /* B5 */
+#define NOT_SCANNED "it is not known yet whether its unique indexes have duplicates"
 
 /* A lack of room has the status of a write, whenever it is noticed. */
 static void refusal_copy(struct load *l)
@@ -130,6 +131,54 @@ void job_cancel(struct load *l)
     }
 }
 
+static void restored_refuse(struct load *l, const char *code, const char *why)
+{
+    l->req->response.header_count = 0;
+    kvs_problem(l->req,
+                &(struct kvs_problem){.status = 409, .code = code, .outcome = KVS_OUTCOME_APPLIED},
+                "the table '%s' was restored with all its items, but %s. See `duplicates` in GET "
+                "/v1/tables/%s",
+                l->name, why, l->name);
+    load_complete(l);
+}
+
+static void on_scanning(struct retried_call *e);
+
+/* U19: responds once the unique indexes of the restored table have been scanned. */
+static void scan_await(struct load *l)
+{
+    json_t *o = json_loadb(l->e.call.reply.ptr, l->e.call.reply.len, 0, NULL);
+    json_t *table = json_object_get(o, "table");
+    const char *index, *reason;
+
+    if (json_object_get(table, "scan") != NULL) {
+        if (l->e.done != on_scanning) {
+            load_call(l, "restores.get", kvs_slice(NULL, 0), on_scanning);
+        } else if (!retried_again(&l->e)) {
+            restored_refuse(l, "conflict", NOT_SCANNED);
+        }
+    } else if (json_unpack(table, "{s:[{s:s, s:s}]}", "duplicates", "index", &index, "reason",
+                           &reason) == 0) {
+        restored_refuse(
+            l, "duplicate",
+            kvs_arena_xprintf(&l->req->arena, "in the unique index '%s', %s", index, reason));
+    } else {
+        load_succeed(l);
+    }
+    json_decref(o);
+}
+
+static void on_scanning(struct retried_call *e)
+{
+    struct load *l = (struct load *)e;
+
+    if (e->call.status == 200) {
+        scan_await(l);
+    } else {
+        restored_refuse(l, "conflict", NOT_SCANNED);
+    }
+}
+
 static void on_finished(struct retried_call *e)
 {
     struct load *l = (struct load *)e;
@@ -140,7 +189,7 @@ static void on_finished(struct retried_call *e)
         (void)json_object_del(l->told, "keep_as");
         (void)json_object_set(l->told, "keep_as", json_object_get(o, "keep_as"));
         json_decref(o);
-        load_succeed(l);
+        scan_await(l);
     } else if (!is_repeated(e)) {
         if (e->call.status == 409 || retried_had_no_effect(e)) {
             kvs_effect_none(l->req);

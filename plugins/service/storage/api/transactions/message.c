@@ -44,7 +44,7 @@ struct step_head head_take(struct kvs_reader *in)
     head.attempt = kvs_read_u64(in);
     head.reservation = kvs_read_u64(in);
     head.keep_ms = kvs_read_u32(in);
-    if (kind < STEP_RESERVE || kind > STEP_SEEK || head.keep_ms > RESERVED_MS_MAX) {
+    if (kind < STEP_RESERVE || kind > STEP_SCAN || head.keep_ms > RESERVED_MS_MAX) {
         kvs_read_fail(in);
     } else {
         head.kind = (enum step_kind)kind;

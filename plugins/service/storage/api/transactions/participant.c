@@ -372,7 +372,7 @@ static void step_run(struct route *r, const struct table *t, struct partition *p
         [STEP_RESERVE] = step_reserve, [STEP_VERIFY] = step_verify, [STEP_APPLY] = step_apply,
         [STEP_ABORT] = step_abort,     [STEP_ASK] = step_ask,       [STEP_LOCATE] = step_locate,
         [STEP_TRY] = step_try,         [STEP_LOOK] = step_look,     [STEP_AGAIN] = step_look_again,
-        [STEP_SEEK] = step_seek};
+        [STEP_SEEK] = step_seek,       [STEP_SCAN] = step_scan};
     struct step *st = (struct step *)r;
     enum step_kind kind = st->head.kind;
 

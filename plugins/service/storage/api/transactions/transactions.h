@@ -10,6 +10,7 @@
  *   look.c         asks the partitions for the results of queries;  result.c  merges those
  *   values.c       finds the operations that take a value which is in use
  *   seek.c         asks the partitions whether values are free, also for plain writes
+ *   scan.c         looks for items that have the same value of a unique index
  *   precedence.c   lets transactions take turns when memory is short
  *   positions.c    adds positions in the logs to the results of a read
  *   home.c         executes the home's operations, decides, and recalls earlier attempts
@@ -74,6 +75,7 @@ enum step_kind {
     STEP_LOOK,  /* U10: what is the result of a query? */
     STEP_AGAIN, /* U10: is it still the same? */
     STEP_SEEK,  /* U15: which of these values are taken? */
+    STEP_SCAN,  /* U18: which values does this unique index have? See scan.c */
 };
 
 /* The flags of STEP_LOOK. */
@@ -274,6 +276,12 @@ void seek_begin(struct seek *seek, const struct table *t);
 uint64_t looker_id(const struct kvs_host *host, uint32_t collision_count);
 /* An id above all those, for an attempt that never waits while it has intents. */
 uint64_t attempt_id(const struct kvs_host *host);
+
+/* ---- scan.c ---------------------------------------------------------------------------------- */
+
+void step_scan(struct step *st, struct partition *p);
+/* Begins the scans that the map wants, continues those that have paused, and ends the others. */
+void scans_look(struct loop *l);
 
 /* ---- coordinators ---------------------------------------------------------------------------- */
 

@@ -89,4 +89,5 @@ void transactions_look(struct loop *l)
 {
     messages_look(l);
     deliveries_look(l);
+    scans_look(l);
 }

@@ -14,26 +14,45 @@
 #include <stdio.h>
 
 #include "features/features_private.h"
+#include "features/scan.h"
+#include "operations/checks.h"
 
-#define KEY_SHOWN_MAX 100u /* bytes */
+#define KEY_SHOWN_MAX        100u /* bytes */
+#define PAIRED_KEY_SHOWN_MAX 44u  /* of a key and of its partition key */
 
 /* Writes the beginning of a key. Unless all of it is short text, other bytes than ASCII become
  * \xNN, so that the result is UTF-8 wherever it ends. */
-static void key_show(struct kvs_slice key, char text[KEY_SHOWN_MAX + 8])
+static void key_show(struct kvs_slice key, size_t len_max, char text[KEY_SHOWN_MAX + 8])
 {
-    int is_text = key.len <= KEY_SHOWN_MAX && kvs_utf8_valid(key);
+    int is_text = key.len <= len_max && kvs_utf8_valid(key);
     size_t len = 0, i = 0;
 
     for (size_t k = 0; k < key.len; k++) {
         is_text &= (uint8_t)key.ptr[k] >= ' ' && key.ptr[k] != 0x7f;
     }
-    for (; i < key.len && len < KEY_SHOWN_MAX; i++) {
+    for (; i < key.len && len < len_max; i++) {
         uint8_t c = (uint8_t)key.ptr[i];
         int is_plain = is_text || (c >= ' ' && c < 0x7f);
 
         len += (size_t)snprintf(text + len, 5, is_plain ? "%c" : "\\x%02x", c);
     }
     (void)snprintf(text + len, 4, "%s", i < key.len ? "..." : "");
+}
+
+void item_show(const struct item *it, char text[ITEM_SHOWN_SIZE])
+{
+    char room[KVS_KEY_SIZE_MAX], key[KEY_SHOWN_MAX + 8], owner[KEY_SHOWN_MAX + 8];
+    struct item_parts parts;
+
+    item_parts(it, &parts, room);
+    if (parts.partition_key.len == 0) {
+        key_show(parts.key, KEY_SHOWN_MAX, key);
+        (void)snprintf(text, ITEM_SHOWN_SIZE, "'%s'", key);
+        return;
+    }
+    key_show(parts.key, PAIRED_KEY_SHOWN_MAX, key);
+    key_show(parts.partition_key, PAIRED_KEY_SHOWN_MAX, owner);
+    (void)snprintf(text, ITEM_SHOWN_SIZE, "'%.52s' (partition key '%.52s')", key, owner);
 }
 
 static void search(struct partition *p, struct secondary *s, const struct item *it)
@@ -46,7 +65,7 @@ static void search(struct partition *p, struct secondary *s, const struct item *
     }
     cause = secondary_misfit(&p->items, s, it);
     if (cause != MISFIT_NONE) {
-        key_show(name_key(item_name(it), item_partition_key_len(it), room), key);
+        key_show(name_key(item_name(it), item_partition_key_len(it), room), KEY_SHOWN_MAX, key);
         (void)snprintf(s->unfit_reason, sizeof s->unfit_reason,
                        "it cannot hold the value of the item '%s': %s", key, misfit_advice(cause));
         s->is_searched = 1;
@@ -128,13 +147,16 @@ uint32_t partition_secondary_state(struct partition *p, uint32_t secondary_id)
 {
     const struct secondary *s = secondary_find(&p->items, secondary_id);
 
-    return s == NULL                                          ? BUILD_NONE
-           : s->state == BUILD_READY && !build_is_in_doubt(s) ? BUILD_READY
-                                                              : BUILD_RUNNING;
+    if (s == NULL) {
+        return BUILD_NONE;
+    }
+    return s->state == BUILD_READY && !build_is_in_doubt(s) && !s->def.awaits_scan ? BUILD_READY
+                                                                                   : BUILD_RUNNING;
 }
 
 struct index_findings partition_index_findings(const struct partition *p)
 {
+    const struct checks *c = p->checks;
     struct index_findings f = {0};
     uint32_t first_open = UINT32_MAX;
 
@@ -148,6 +170,16 @@ struct index_findings partition_index_findings(const struct partition *p)
         if (s->def.is_unchecked && s->unfit_reason[0] != '\0') {
             f.unfit = s->def.id;
             f.reason = s->unfit_reason;
+        }
+    }
+    if (c != NULL && c->unchecked_id != 0 && p->log.role == PARTITION_LEADER) {
+        f.passed = c->unchecked_id > f.passed ? c->unchecked_id : f.passed;
+        if (c->conformity != CONFORMITY_PROVEN && c->unchecked_id < first_open) {
+            first_open = c->unchecked_id;
+        }
+        if (c->conformity == CONFORMITY_REFUTED) {
+            f.unfit = c->unchecked_id;
+            f.reason = c->reason;
         }
     }
     f.passed = !log_is_readable(&p->log) ? 0 : first_open <= f.passed ? first_open - 1 : f.passed;
@@ -219,7 +251,7 @@ static int build_step(struct partition *p, uint32_t max)
         }
     }
     if (p->items.build.index == NULL) {
-        return 0;
+        return p->checks != NULL && conformity_step(p, max);
     }
     p->items.build.rc = 0;
     is_done = item_walk_step(&p->items, &p->items.build.walk, max, visit, p) == 1;

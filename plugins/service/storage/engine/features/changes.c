@@ -80,6 +80,7 @@ static void take_record(const struct change_reader *r, uint32_t kind, const stru
                         struct version version, uint64_t written_at_ms)
 {
     r->take(r->arg, &(struct log_change){.kind = kind,
+                                         .previous = one->previous,
                                          .version = version,
                                          .key = one->key,
                                          .partition_key = one->partition_key,

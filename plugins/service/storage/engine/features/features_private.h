@@ -7,6 +7,7 @@
  *   watch.c         notifies waiting requests;  changes.c  the committed log for clients
  *   copy.c          consistent copies;  saved_traces.c  the traces of recent writes in them
  *   build.c         builds secondary indexes;  check.c  digests, and checks of indexes
+ *   conformity.c    tests stored items against a new check;  scan.c  looks for duplicates
  *   clean.c         the time that cleaning gets;  pack.c  gives back half-empty slabs
  *   divide.c        what a split gives to each child */
 #ifndef STORAGE_FEATURES_PRIVATE_H
@@ -14,6 +15,11 @@
 
 #include "features/procedures/procedures.h"
 #include "operations/operations.h"
+
+/* ---- conformity.c ---------------------------------------------------------------------------- */
+
+/* Tests about `max` items against the unchecked check. Returns 1 if it can go on at once. */
+int conformity_step(struct partition *p, uint32_t max);
 
 /* ---- procedures/ ----------------------------------------------------------------------------- */
 

@@ -4,17 +4,17 @@
 #ifndef STORAGE_FOLLOWING_H
 #define STORAGE_FOLLOWING_H
 
-#include "partition.h"
+#include "layout/record.h"
 
 enum change_kind { CHANGE_PUT = 1, CHANGE_TOUCH, CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_COPY };
 
 /* A committed change of an item. Its slices are valid until `take` returns. */
 struct log_change {
-    uint32_t kind; /* enum change_kind */
-    uint32_t reserved;
+    uint32_t kind;     /* enum change_kind */
+    uint32_t previous; /* enum previous, of a DELETE or an EXPIRE (U21) */
     struct version version;
     struct kvs_slice key, partition_key; /* partition_key is empty if it equals the key */
-    /* For PUT and COPY; see partition_change_indexes. */
+    /* For PUT and COPY; see partition_change_indexes. With PREVIOUS_KEPT, what was removed. */
     struct kvs_slice value, content_type, indexes;
     uint64_t expires_at_ms; /* for PUT, COPY and TOUCH; 0: never */
     uint64_t written_at_ms; /* 0 for COPY */

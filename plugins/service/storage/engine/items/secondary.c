@@ -504,6 +504,7 @@ int secondaries_set(struct items *items, const struct secondary_def *defs, uint3
         } else {
             s->def.is_unchecked = defs[k].is_unchecked;
             s->def.unique = defs[k].unique;
+            s->def.awaits_scan = defs[k].awaits_scan;
         }
         items->has_unique |= defs[k].unique != UNIQUE_NOT;
     }

@@ -10,7 +10,9 @@
  *   PUT     varint, key; [varint, partition key]; [varint, content type]; [u64 expiry];
  *           [varint, explicit secondary keys]; varint, value
  *   DELETE  varint, key; [varint, partition key]. From feature level 12, a flag can say that the
- *           item had expired. The other expiries are in batches that have such a flag
+ *           item had expired. The other expiries are in batches that have such a flag.
+ *           U21: from the same level, [varint, content type]; varint, the removed value may follow;
+ *           or a flag says that there was no room for these
  *   TOUCH   varint, key; [varint, partition key]; u64 expiry (0: never)
  *   NOOP    varint 0 (R11: the first record of a new leader). T12: one with an origin only keeps
  *           the time of a transaction, in a snapshot, or for a record that a split leaves out
@@ -65,6 +67,9 @@ static inline int origin_is_shared(const struct origin *origin)
     return origin->tables != 0;
 }
 
+/* U21: whether a DELETE has the value and the content type that it removes. */
+enum previous { PREVIOUS_UNWANTED, PREVIOUS_KEPT, PREVIOUS_LOST };
+
 struct record {
     uint32_t kind;
     struct origin origin;
@@ -75,6 +80,7 @@ struct record {
     struct kvs_slice answers;       /* for both: the results; for TRACES: those */
     uint32_t former;                /* for PUT and ANSWER: it comes from a journal of format 1 */
     uint32_t is_expiry; /* for DELETE: the next record replaces an item that had expired */
+    uint32_t previous;  /* for DELETE: enum previous */
 };
 
 /* Makes room for the record, so that writing it cannot fail. After KVS_ENOMEM, b is unchanged. */

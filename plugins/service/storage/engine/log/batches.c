@@ -26,6 +26,7 @@ struct batch *batch_new(struct log *log)
     b->newer = b->older = NULL;
     b->in_flight = b->cached = 0;
     b->codec_rc = 0;
+    b->promised = 0;
     b->time_max_ms = 0;
     return b;
 }
@@ -162,6 +163,7 @@ struct batch *batch_open(struct log *log, uint64_t bytes)
         b->buf.failed = 0;
         return NULL;
     }
+    b->promised = b->buf.len + bytes;
     return b;
 }
 

@@ -31,6 +31,7 @@ struct batch {
     struct batch *newer, *older; /* links in the cache of recent batches */
     uint32_t in_flight, cached;
     struct kvs_buf buf; /* room for the header, then records */
+    size_t promised;    /* the length that `buf` may reach with the present write */
     uint32_t adds;      /* it has records that need space, not only deletes */
     uint32_t undone;    /* its records were rolled back, so the result of the journal is ignored */
     uint32_t expires, is_continued; /* KVS_BATCH_EXPIRES, KVS_BATCH_CONTINUED */

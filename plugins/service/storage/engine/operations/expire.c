@@ -7,7 +7,10 @@
  *
  * A write is committed only after all records before it. So removals go in rounds, each of which
  * waits until followers have the former one. A round grows by what clients have written meanwhile,
- * so that it keeps up with them. */
+ * so that it keeps up with them.
+ *
+ * U21: records that have the removed values are large. So a call also ends by size, and does not run
+ * ahead of the disk. */
 #include "operations/operations.h"
 
 #define ROUND_MIN 512u
@@ -54,6 +57,9 @@ int removal_write(struct partition *p, struct batch *b, const struct item *it, u
     item_parts(it, &parts, room);
     r.key = parts.key;
     r.partition_key = parts.partition_key;
+    if (KVS_UNLIKELY(p->conf.limits.keeps_previous)) {
+        previous_attach(p, b, it, &r);
+    }
     if (record_reserve(&b->buf, &r) != 0) {
         return KVS_ENOMEM;
     }
@@ -117,9 +123,13 @@ static void round_count(struct partition *p, uint32_t n)
 uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
 {
     uint32_t n = 0, forgotten = answers_trim(p, now_ms, max), allowed = round_allows(p, max);
+    uint64_t previous_bytes = 0;
 
-    while (n < allowed && !p->log.closing && takes_writes(&p->log) && !p->log.is_occupied &&
-           expired_first(p, now_ms) != NULL) {
+    if (p->conf.limits.keeps_previous && disk_is_behind(&p->log)) {
+        return forgotten;
+    }
+    while (n < allowed && previous_bytes < OPEN_BATCH_SIZE && !p->log.closing &&
+           takes_writes(&p->log) && !p->log.is_occupied && expired_first(p, now_ms) != NULL) {
         struct batch *b = removals_open(p);
         /* Look up the item only now: if the journal has refused the previous batch, the items in it
          * were freed. */
@@ -128,11 +138,15 @@ uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
         if (it == NULL || item_remove(p, b, it) != 0) {
             break; /* readers do not see the item, and the next call tries again */
         }
+        previous_bytes += p->conf.limits.keeps_previous ? item_value_len(it) : 0;
         n++;
     }
     p->counts.expirations += n;
     round_count(p, n);
     removals_seal(p);
+    if (previous_bytes >= OPEN_BATCH_SIZE) {
+        return max;
+    }
     return n > forgotten ? n : forgotten;
 }
 

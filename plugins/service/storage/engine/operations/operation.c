@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 
 #include "kvs/method.h"
-#include "operations/operations.h"
+#include "operations/checks.h"
 
 #define ENTRY_OVERHEAD 40u /* about what an entry of an index takes besides its value and name */
 /* Patches fill a batch only so far, which leaves room for the other operations and the response. */
@@ -97,6 +97,18 @@ static uint64_t weight_of(struct partition *p, const struct item *it)
     return w.bytes + w.entry_count * (ENTRY_OVERHEAD + item_name(it).len);
 }
 
+/* U12: returns WRITE_NONE if a version with a new value keeps the constraints of its table. */
+static uint32_t constraints_test(struct partition *p, struct write_op *op, const struct item *fresh,
+                                 struct kvs_arena *arena)
+{
+    uint32_t refusal = p->checks == NULL ? WRITE_NONE : checks_test(p, op, fresh, arena);
+
+    if (refusal == WRITE_NONE && p->items.has_unique) {
+        refusal = unique_test(p, op, fresh, arena);
+    }
+    return refusal;
+}
+
 /* Applies a new version and writes its record. */
 static uint32_t commit_version(struct partition *p, struct batch *b, struct write_op *op,
                                const struct version_change *v, struct kvs_arena *arena)
@@ -117,9 +129,9 @@ static uint32_t commit_version(struct partition *p, struct batch *b, struct writ
         item_discard(&p->items, fresh);
         return WRITE_OVER_MEMORY;
     }
-    if (KVS_UNLIKELY(p->items.has_unique) && v->record.kind == RECORD_PUT &&
+    if (KVS_UNLIKELY(p->items.has_unique || p->checks != NULL) && v->record.kind == RECORD_PUT &&
         !p->conf.limits.is_copy) {
-        uint32_t refusal = unique_test(p, op, fresh, arena);
+        uint32_t refusal = constraints_test(p, op, fresh, arena);
 
         if (refusal != WRITE_NONE) {
             item_discard(&p->items, fresh);
@@ -254,7 +266,8 @@ static uint32_t op_add(struct partition *p, struct batch *b, struct write_op *op
     return result;
 }
 
-static uint32_t op_delete(struct partition *p, struct batch *b, struct write_op *op)
+static uint32_t op_delete(struct partition *p, struct batch *b, struct write_op *op,
+                          const struct item *it)
 {
     struct version_change v = {
         .success = WRITE_DELETED,
@@ -265,6 +278,12 @@ static uint32_t op_delete(struct partition *p, struct batch *b, struct write_op 
                   .epoch = p->conf.leader_epoch},
         .record = {.kind = RECORD_DELETE, .key = op->key, .partition_key = own_partition_key(op)}};
 
+    if (KVS_UNLIKELY(p->conf.limits.keeps_previous)) {
+        v.record.previous = PREVIOUS_LOST;
+        if (!op->loses_previous) {
+            previous_attach(p, b, it, &v.record);
+        }
+    }
     return commit_version(p, b, op, &v, NULL);
 }
 
@@ -457,7 +476,7 @@ uint32_t op_write(struct partition *p, struct batch *b, struct write_op *op, str
                   struct kvs_arena *arena)
 {
     if (op->kind == WRITE_DELETE) {
-        return op_delete(p, b, op);
+        return op_delete(p, b, op, it);
     }
     if (disk_is_full(&p->log)) {
         return WRITE_NO_SPACE;
@@ -490,6 +509,10 @@ static uint32_t op_apply(struct partition *p, struct batch *b, const struct writ
     }
     if (it == NULL && !adds) {
         return WRITE_NOT_FOUND;
+    }
+    /* The slice of a batch ends before its deletes lose their values. */
+    if (KVS_UNLIKELY(p->conf.limits.keeps_previous) && op->kind == WRITE_DELETE && !wb->atomic) {
+        p->items.work += item_value_len(it) / WRITE_WORK_SIZE;
     }
     return op->kind == WRITE_GET ? op_get(p, wb, op, it, selected)
                                  : op_write(p, b, op, it, wb->arena);

@@ -6,6 +6,7 @@
  *   count.c      counts without a walk
  *   write.c      batches of operations;  operation.c  conditions, limits, new versions
  *   documents.c  filters, patches and selections in operations
+ *   checks.c     the filters that new values must pass;  previous.c  the values of deletes
  *   takings.c    the values of unique indexes
  *   apply.c      records that were written before
  *   answers/     remembered responses
@@ -116,6 +117,11 @@ uint32_t evaluation_init(struct evaluation *e, struct partition *p, const struct
                          const struct item *it, uint32_t read);
 /* Also copies the detail of a failed patch into the operation. */
 void evaluation_fini(struct evaluation *e, struct write_op *op, struct kvs_arena *arena);
+
+/* ---- previous.c ------------------------------------------------------------------------------ */
+
+/* U21: completes the record that is about to delete `it`, in a table with keeps_previous. */
+void previous_attach(struct partition *p, struct batch *b, const struct item *it, struct record *r);
 
 /* ---- takings.c ------------------------------------------------------------------------------- */
 

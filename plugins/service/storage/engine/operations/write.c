@@ -105,6 +105,7 @@ int op_is_refused(const struct write_op *op)
     case WRITE_PATCH_FAILED:
     case WRITE_TOO_COSTLY:
     case WRITE_DUPLICATE:
+    case WRITE_CHECK_FAILED:
         return 1;
     default:
         return op->result == WRITE_TOO_LARGE && op->kind == WRITE_PATCH;

@@ -48,6 +48,7 @@ struct invocation {
     struct long_call *slices; /* NULL unless it is a long call */
     uint32_t is_paced;        /* the procedure has called `pace`, so it can be run as a long call */
     int canceled;             /* why the call must be refused as a whole, or a CALL_IS_*, or 0 */
+    const char *violation;    /* U12: the detail of the last put that has failed a check; or NULL */
     uint32_t shares_parts;    /* see parts.c */
     /* The last look-up, because a write usually follows it. Valid if has_last is set. */
     uint32_t has_last;

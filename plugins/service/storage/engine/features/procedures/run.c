@@ -132,6 +132,9 @@ void invocation_run(struct invocation *t)
         rc = call->procedure.ops->run(procedure_state(p, call->procedure), &t->txn, call->input,
                                       &call->output, refusal);
     }
+    if (KVS_UNLIKELY(t->violation != NULL) && rc != 0) {
+        rc = kvs_err(refusal, KVS_ECONFLICT, "%s", t->violation);
+    }
     if (rc == 0 && call->output.len > KVS_PROCEDURE_OUTPUT_MAX + call->output_extra) {
         rc = kvs_err(refusal, KVS_ETOOBIG, "the output of the procedure is too large");
     }

@@ -130,6 +130,8 @@ static int write_code(uint32_t result)
         return KVS_ETOOBIG;
     case WRITE_FORBIDDEN: /* U16: a procedure cannot wait for a look */
         return KVS_EACCES;
+    case WRITE_CHECK_FAILED:
+        return KVS_ECONFLICT;
     case WRITE_NO_SPACE:
         return KVS_ENOSPC;
     default:
@@ -240,8 +242,14 @@ static int write_op(struct invocation *t, struct write_op *op, uint32_t flags)
     p->eviction.is_overdrawn = p->conf.limits.evicts || (flags & KVS_PUT_FREES) != 0;
     is_repeated = t->last != NULL && item_offset(t->last) >= t->unit.leo &&
                   item_offset(t->last) < p->items.leo;
+    /* U21: removed values must not use up the room of the unit. */
+    op->loses_previous =
+        it != NULL && t->size - t->unit.size + item_value_len(it) > t->txn.size_max / 4;
     size = t->batch->buf.len;
     result = version_write(t, op, it);
+    if (KVS_UNLIKELY(result == WRITE_CHECK_FAILED)) {
+        t->violation = op->detail;
+    }
     t->size += t->batch->buf.len - size;
     t->writes += op_changed(result) && !is_repeated;
     p->eviction.is_overdrawn = 0;

@@ -55,6 +55,18 @@ static struct kvs_slice records_take(struct kvs_slice *records, const struct wri
     return kvs_slice(all.ptr, all.len - records->len);
 }
 
+/* U21: a delete gets its value only when its intent is applied, so that the intent stays small. */
+static void previous_renew(struct partition *p, struct batch *b, struct record *r)
+{
+    const struct item *it = newest_version(&p->items, r->key, r->partition_key);
+
+    r->previous = PREVIOUS_UNWANTED;
+    if (p->conf.limits.keeps_previous && it != NULL && (it->flags & ITEM_TOMBSTONE) == 0) {
+        previous_attach(p, b, it, r);
+    }
+}
+
+/* The origin of a trial has no id. */
 static int records_add(struct partition *p, const struct draft *d, struct kvs_slice records,
                        const struct origin *origin)
 {
@@ -65,6 +77,9 @@ static int records_add(struct partition *p, const struct draft *d, struct kvs_sl
 
         rc = record_take(&records, &r);
         r.origin = *origin;
+        if (rc == 0 && r.kind == RECORD_DELETE && origin->id != 0) {
+            previous_renew(p, d->batch, &r);
+        }
         rc = rc != 0 ? rc : draft_add(p, d, &r);
     }
     return rc;
@@ -163,6 +178,9 @@ int partition_prepare(struct partition *p, struct preparation *prep)
         holder_find(p, HOLDER_INTENT, prep->attempt) != NULL ||
         !partition_is_free(p, prep->reservation, wb->ops, wb->count)) {
         return STEP_COLLIDED;
+    }
+    for (uint32_t i = 0; i < wb->count; i++) {
+        wb->ops[i].loses_previous = 1; /* see previous_renew */
     }
     rc = draft_begin(p, wb, &d);
     if (rc != 0) {

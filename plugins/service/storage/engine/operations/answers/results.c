@@ -19,14 +19,15 @@
 #define OF_SLOTS    0x20u
 #define RESULT_MASK 0x1fu
 
-#define WITH_TEXT 0x1cu /* in place of a result */
+/* In place of a result, which then follows with a text. The results from this number on always have
+ * that form, even if the text is empty. */
+#define WITH_TEXT 0x1cu
 
 #define TEXT_SIZE_SMALL 256u /* about what a remembered response takes anyway */
 #define TEXT_SIZE_MAX   (64u << 10)
 #define TEXTS_SIZE_MAX  (4u << 20) /* a response that has reached this size gets no further text */
 
-KVS_STATIC_ASSERT(WRITE_HELD < WITH_TEXT, "a result is not a mark");
-KVS_STATIC_ASSERT(WITH_TEXT < (HOMED & RESULT_MASK), "nor is WITH_TEXT another one");
+KVS_STATIC_ASSERT(WITH_TEXT < (HOMED & RESULT_MASK), "the byte of a result is not a mark");
 
 /* ---- homes ----------------------------------------------------------------------------------- */
 
@@ -90,7 +91,7 @@ static int text_fits(const struct partition *p, struct kvs_slice text, const str
 static void result_put(const struct partition *p, const struct write_op *op, struct kvs_buf *b)
 {
     struct kvs_slice text = text_of(op);
-    int has_text = text_fits(p, text, b);
+    int fits = text_fits(p, text, b), has_text = fits || op->result >= WITH_TEXT;
     uint32_t result = has_text ? WITH_TEXT : op->result;
     char *room = kvs_buf_reserve(b, ANSWER_OF_ONE_MAX);
     struct kvs_writer w;
@@ -111,7 +112,7 @@ static void result_put(const struct partition *p, const struct write_op *op, str
     b->len += kvs_written(&w);
     if (has_text) {
         kvs_buf_u8(b, (uint8_t)op->result);
-        kvs_buf_sized(b, text);
+        kvs_buf_sized(b, fits ? text : kvs_slice("", 0));
     }
 }
 
@@ -159,7 +160,7 @@ static struct kvs_slice result_read(struct kvs_reader *in, uint32_t bits, uint32
  * it, the retry still learns that it has taken effect. */
 static void text_give(struct kvs_slice text, struct write_op *op, struct kvs_arena *arena)
 {
-    const char *copy = text.ptr == NULL ? NULL : kvs_arena_strdup(arena, text);
+    const char *copy = text.len == 0 ? NULL : kvs_arena_strdup(arena, text);
 
     if (op_has_detail(op)) {
         op->detail = copy;
