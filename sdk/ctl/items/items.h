@@ -40,6 +40,19 @@ enum outcome collections_relocate(struct ctl *ctl, const char *table, uint64_t p
 /* Prints how far the split of this table is, if one is running. */
 void table_split_show(struct ctl *ctl, const json_t *table);
 
+/* rules.c. Applies the options --unique to the body of a request that creates or changes the table.
+ * Returns DONE, or fails. */
+enum outcome unique_apply(struct ctl *ctl, json_t *body);
+/* Waits until the stored items have passed what --check and --unique have set, or fails. `changed`
+ * is the response to the change. */
+enum outcome rules_await(struct ctl *ctl, const json_t *changed);
+/* Fails with an element of a table's `refused_indexes`. */
+enum outcome refusal_report(struct ctl *ctl, const json_t *refusal);
+/* U19: waits for the scan of the table's unique indexes, and reports duplicates as a loss. */
+enum outcome duplicates_await(struct ctl *ctl, const char *table);
+/* Prints the check, and the duplicates. */
+void rules_show(struct ctl *ctl, const json_t *table);
+
 /* Converts an index such as "color:string:/color", "color" or "price:number" to JSON. */
 json_t *index_of(struct ctl *ctl, const char *value);
 /* How many items an index leaves out, by the leaders in GET /v1/tables/{table}/partitions. */

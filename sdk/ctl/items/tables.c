@@ -5,6 +5,7 @@
 
 #include "cluster/cluster.h"
 #include "items/items.h"
+#include "table_indexes.h"
 
 /* ---- list ------------------------------------------------------------------------------------ */
 
@@ -85,6 +86,15 @@ static const char *number_or_bytes(struct ctl *ctl, const json_t *table, const c
                                          : number_text(ctl, u_of(table, name));
 }
 
+static const char *uniqueness_text(const json_t *index)
+{
+    if (!has(index, "unique")) {
+        return "";
+    }
+    return strcmp(s_of(index, "unique"), "table") == 0 ? ", unique"
+                                                       : ", unique in each partition key";
+}
+
 static void show_facts(struct ctl *ctl, const json_t *table)
 {
     static const struct fact USUAL[] = {
@@ -108,9 +118,10 @@ static void show_facts(struct ctl *ctl, const json_t *table)
         const char *path = s_of(o, "path");
 
         if (r < KVS_INDEX_COUNT_MAX) {
-            right[r++] = (struct fact){
-                textf(ctl, "index %s", s_of(o, "name")),
-                textf(ctl, "%s%s%s", s_of(o, "type"), *path == '\0' ? "" : " at ", path)};
+            right[r++] =
+                (struct fact){textf(ctl, "index %s", s_of(o, "name")),
+                              textf(ctl, "%s%s%s%s", s_of(o, "type"), *path == '\0' ? "" : " at ",
+                                    path, uniqueness_text(o))};
         }
     }
     right[r++] = (struct fact){"max_value_bytes", number_or_bytes(ctl, table, "max_value_bytes")};
@@ -130,7 +141,11 @@ static void show_facts(struct ctl *ctl, const json_t *table)
             left[l++] = (struct fact){RARE[i], s_of(table, RARE[i])};
         }
     }
+    if (has(table, "keep_previous")) {
+        left[l++] = (struct fact){"keep_previous", "true"};
+    }
     put_facts(ctl, left, right, l > r ? l : r);
+    rules_show(ctl, table);
 }
 
 static void show_left_out(struct ctl *ctl, const json_t *table, const json_t *partitions)
@@ -151,8 +166,13 @@ static void show_left_out(struct ctl *ctl, const json_t *table, const json_t *pa
     }
     json_array_foreach(json_object_get(table, "refused_indexes"), i, o)
     {
-        (void)printf("\nThe index %s was not added, because %s.\n", s_of(o, "name"),
-                     s_of(o, "reason"));
+        const char *reason = shown(ctl, s_of(o, "reason"));
+
+        if (strcmp(s_of(o, "name"), CHECK_NAME) == 0) {
+            (void)printf("\nA new check was not set, because %s.\n", reason);
+        } else {
+            (void)printf("\nThe index %s was not added, because %s.\n", s_of(o, "name"), reason);
+        }
     }
 }
 
@@ -204,6 +224,15 @@ static enum outcome show_run(struct ctl *ctl)
 
 /* ---- create, change -------------------------------------------------------------------------- */
 
+#define OPTION_UNIQUE                                                                              \
+    "unique", "INDEX[:SCOPE]",                                                                     \
+        "refuse duplicates in this index; the scope\nis table (default) or partition_key",         \
+        OPTION_TEXT
+#define OPTION_CHECK                                                                               \
+    "check", "FILTER|none", "refuse values that do not pass this filter", OPTION_TEXT
+#define OPTION_KEEP_PREVIOUS                                                                       \
+    "keep-previous", "true|false", "let watch show the values of removed items", OPTION_CHOICE
+
 static const struct option_row CREATE_OPTIONS[] = {
     {"partitions", "N", "number of partitions, spread over the servers", OPTION_NUMBER},
     {"replication-factor", "N", "replicas of each partition, on different servers", OPTION_NUMBER},
@@ -216,6 +245,9 @@ static const struct option_row CREATE_OPTIONS[] = {
     {"index", "NAME:TYPE[:PATH]",
      "index the string or number at /a/b, $.a.b or\n$.tags[*]; commas join up to four members",
      OPTION_TEXT},
+    {OPTION_UNIQUE},
+    {OPTION_CHECK},
+    {OPTION_KEEP_PREVIOUS},
     {"max-value-bytes", "1MiB", "refuse larger values", OPTION_BYTES},
     {"max-items", "N", "limit for the whole table; 0: none", OPTION_NUMBER},
     {"max-bytes", "1GiB", "limit for the whole table; 0: none", OPTION_BYTES},
@@ -254,6 +286,10 @@ static const struct option_row CHANGE_OPTIONS[] = {
     {"add-index", "NAME:TYPE[:PATH]", "built while the table stays in use; repeatable",
      OPTION_TEXT},
     {"drop-index", "NAME", "index to remove; repeatable", OPTION_TEXT},
+    {OPTION_UNIQUE},
+    {"scan-indexes", NULL, "look for duplicates in the unique indexes", OPTION_FLAG},
+    {OPTION_CHECK},
+    {OPTION_KEEP_PREVIOUS},
     {"max-value-bytes", "1MiB", "refuse larger values", OPTION_BYTES},
     {"max-items", "N", "limit for the whole table; 0: none", OPTION_NUMBER},
     {"max-bytes", "1GiB", "limit for the whole table; 0: none", OPTION_BYTES},
@@ -324,6 +360,25 @@ json_t *index_of(struct ctl *ctl, const char *value)
                      *d.type == '\0' ? NULL : d.type, "path", *d.path == '\0' ? NULL : d.path);
 }
 
+static json_t *setting_of(struct ctl *ctl, const struct given *g)
+{
+    const struct option_row *row = option_find(ctl->line.command, g->name);
+
+    if (row->type == OPTION_NUMBER || row->type == OPTION_BYTES) {
+        return json_integer((json_int_t)option_number(ctl, g->name, 0));
+    }
+    if (strcmp(g->name, "scan-indexes") == 0) {
+        return json_true();
+    }
+    if (strcmp(g->name, "keep-previous") == 0) {
+        return json_boolean(strcmp(g->value, "true") == 0);
+    }
+    if (strcmp(g->name, "check") == 0 && strcmp(g->value, "none") == 0) {
+        return json_null();
+    }
+    return json_string(g->value);
+}
+
 /* Converts the options of the command to JSON. They have the names of the API, but with dashes. */
 static json_t *spec_of(struct ctl *ctl)
 {
@@ -331,14 +386,13 @@ static json_t *spec_of(struct ctl *ctl)
 
     for (size_t i = 0; i < ctl->line.given_count; i++) {
         const struct given *g = &ctl->line.given[i];
-        const struct option_row *row = option_find(ctl->line.command, g->name);
         const char *name = g->name, *member;
 
         if (option_find(NULL, name) != NULL || strcmp(name, "no-wait") == 0 ||
-            strcmp(name, "confirm") == 0) {
+            strcmp(name, "confirm") == 0 || strcmp(name, "unique") == 0) {
             continue;
         }
-        if (strstr(name, "index") != NULL) {
+        if (strstr(name, "index") != NULL && strcmp(name, "scan-indexes") != 0) {
             member = strcmp(name, "index") == 0       ? "indexes"
                      : strcmp(name, "add-index") == 0 ? "add_indexes"
                                                       : "drop_indexes";
@@ -351,10 +405,7 @@ static json_t *spec_of(struct ctl *ctl)
             continue;
         }
         member = strcmp(name, "keys") == 0 ? "index" : member_name(ctl, name);
-        (void)json_object_set_new(o, member,
-                                  row->type == OPTION_NUMBER || row->type == OPTION_BYTES
-                                      ? json_integer((json_int_t)option_number(ctl, name, 0))
-                                      : json_string(g->value));
+        (void)json_object_set_new(o, member, setting_of(ctl, g));
     }
     return o;
 }
@@ -375,6 +426,10 @@ static enum outcome create_run(struct ctl *ctl)
     const char *name = ctl->line.words[0];
     json_t *spec = spec_of(ctl), *table;
 
+    if (unique_apply(ctl, spec) != DONE) {
+        json_decref(spec);
+        return ctl->outcome;
+    }
     (void)json_object_set_new(spec, "name", json_string(name));
     ctl->act = textf(ctl, "%s was created", name);
     table = ctl_send(ctl, "POST", "/v1/tables", spec);
@@ -409,24 +464,40 @@ static enum outcome replicas_follow(struct ctl *ctl, const json_t *table)
                             plural(ctl, factor, "replica", "replicas"), needed));
 }
 
-/* All indexes of a change are refused together. The table names the one that is the cause first. */
-static enum outcome indexes_refused(struct ctl *ctl, const char *index, const char *detail)
+/* The value of this option that begins with the name of an index, or NULL. */
+static const char *option_for(struct ctl *ctl, const char *option, const char *name)
 {
-    const char *table = ctl->line.words[0], *other;
-    const json_t *described = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", table));
-    const json_t *cause = json_array_get(json_object_get(described, "refused_indexes"), 0);
+    const char *given;
     size_t at = 0;
 
-    while ((other = option_next(ctl, "add-index", &at)) != NULL) {
-        if (kvs_slice_eq_str(kvs_slice(other, strcspn(other, ":")), s_of(cause, "name"))) {
-            index = other;
-            detail = textf(ctl, "the index '%s' was not added, because %s", s_of(cause, "name"),
-                           s_of(cause, "reason"));
-        }
+    do {
+        given = option_next(ctl, option, &at);
+    } while (given != NULL && !kvs_slice_eq_str(kvs_slice(given, strcspn(given, ":")), name));
+    return given;
+}
+
+/* All indexes of a change are refused together. The table names the one that is the cause first. */
+static enum outcome indexes_refused(struct ctl *ctl, const char *name, const char *detail)
+{
+    const char *table = ctl->line.words[0], *added;
+    const json_t *described = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", table));
+    const json_t *cause = json_array_get(json_object_get(described, "refused_indexes"), 0);
+
+    if (strcmp(s_of(cause, "name"), CHECK_NAME) == 0) {
+        return refusal_report(ctl, cause);
+    }
+    if (option_for(ctl, "add-index", s_of(cause, "name")) != NULL) {
+        name = s_of(cause, "name");
+        detail =
+            textf(ctl, "the index '%s' was not added, because %s", name, s_of(cause, "reason"));
+    }
+    added = option_for(ctl, "add-index", name);
+    if (added == NULL || strstr(detail, HAVE_SAME_VALUE) != NULL) {
+        return fail(ctl, REFUSED, "%s. The change was undone", detail);
     }
     (void)fail(ctl, REFUSED, "%s. The change was undone. To list all such items:", detail);
     return advise(ctl, "kvsctl items query %s %s --left-out", quoted(ctl, table),
-                  quoted(ctl, index));
+                  quoted(ctl, added));
 }
 
 /* Waits until the added indexes are built, or dropped because an item does not fit. */
@@ -436,15 +507,14 @@ static enum outcome indexes_await(struct ctl *ctl)
     enum outcome how = DONE;
     size_t at = 0;
 
-    while (how == DONE && !option_set(ctl, "no-wait") &&
-           (index = option_next(ctl, "add-index", &at)) != NULL) {
+    while (how == DONE && (index = option_next(ctl, "add-index", &at)) != NULL) {
         const char *name = textf(ctl, "%.*s", (int)strcspn(index, ":"), index);
         struct kvs_result *r;
 
         if (kvs_table_add_index(ctl->client, table, name, NULL, 0, &r) == 0) {
             /* It is built. */
         } else if (strcmp(r->problem, "index_refused") == 0) {
-            how = indexes_refused(ctl, index, r->detail);
+            how = indexes_refused(ctl, name, r->detail);
         } else {
             ctl->act = textf(ctl, "%s was changed", table);
             how = fail_result(ctl, r);
@@ -452,6 +522,18 @@ static enum outcome indexes_await(struct ctl *ctl)
         kvs_result_free(r);
     }
     return how;
+}
+
+/* Waits for all that the change has to find out about the stored items. */
+static enum outcome change_await(struct ctl *ctl, const json_t *table)
+{
+    enum outcome how = indexes_await(ctl);
+
+    how = how == DONE ? rules_await(ctl, table) : how;
+    if (how == DONE && option_set(ctl, "scan-indexes")) {
+        how = duplicates_await(ctl, ctl->line.words[0]);
+    }
+    return how == DONE && ctl->has_lost ? REFUSED : how;
 }
 
 static enum outcome change_run(struct ctl *ctl)
@@ -462,13 +544,17 @@ static enum outcome change_run(struct ctl *ctl)
     if (has(patch, "partitions") || has(patch, "on") || has(patch, "dry_run")) {
         return table_split(ctl, patch);
     }
+    if (unique_apply(ctl, patch) != DONE) {
+        json_decref(patch);
+        return ctl->outcome;
+    }
     if (json_object_size(patch) == 0) {
         json_decref(patch);
         (void)fail(ctl, MISUSED, "name a setting to change:");
         return advise(ctl, "kvsctl tables change %s --ttl 24h", quoted(ctl, name));
     }
     table = ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tables/%s", name), patch);
-    if (table != NULL && indexes_await(ctl) != DONE) {
+    if (table != NULL && !option_set(ctl, "no-wait") && change_await(ctl, table) != DONE) {
         return ctl->outcome;
     }
     if (has(table, "job")) {
@@ -553,6 +639,8 @@ const struct command TABLES_COMMANDS[] = {
      "kvsctl tables create notes\n"
      "kvsctl tables create notes --partitions 4 --index color:string:/color\n"
      "kvsctl tables create desk --index 'inbox:string,number:$.owner,$.created'\n"
+     "kvsctl tables create users --index mail:string:/mail --unique mail\n"
+     "kvsctl tables create stock --check '@.left >= 0' --keep-previous true\n"
      "kvsctl tables create carts --ttl 24h --replication-factor 3",
      create_run, 0, NULL},
     {"tables", "change", "TABLE", "change settings or indexes of a table", CHANGE_OPTIONS,
@@ -560,6 +648,8 @@ const struct command TABLES_COMMANDS[] = {
      "kvsctl tables change carts --replication-factor 3\n"
      "kvsctl tables change carts --partitions 16\n"
      "kvsctl tables change notes --add-index legs:number:/legs --drop-index color\n"
+     "kvsctl tables change users --add-index nick:string:/nick --unique nick\n"
+     "kvsctl tables change stock --check \"is(@.left, 'integer') && @.left >= 0\"\n"
      "kvsctl tables change desk --add-index 'tags:string:$.tags[*]'",
      change_run, 0, NULL},
     {"tables", "rename", "TABLE NEW", "rename a table, or replace another", RENAME_OPTIONS,

@@ -5,6 +5,8 @@
  * so the tables of a program change within a moment of each other. */
 #include "restore/job.h"
 
+#include "items/items.h"
+
 #define FILLS_MAX 3 /* of one table, if the cluster loses its copy */
 
 /* Says why the cluster has ended a restore. */
@@ -179,6 +181,31 @@ static enum outcome conclude(struct restore *r, enum outcome how)
     return how;
 }
 
+static int has_unique_index(const json_t *table)
+{
+    const json_t *index;
+    size_t i;
+
+    json_array_foreach(json_object_get(table, "indexes"), i, index)
+    {
+        if (has(index, "unique")) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* U19: duplicates make the command fail, but do not keep it from restoring the rest. */
+static enum outcome duplicates_report(struct restore *r)
+{
+    enum outcome how = DONE;
+
+    for (const struct target *t = r->targets; t < r->targets + r->count && how == DONE; t++) {
+        how = has_unique_index(t->there) ? duplicates_await(r->ctl, t->name) : DONE;
+    }
+    return how;
+}
+
 enum outcome job_run(struct restore *r)
 {
     const struct target *end = r->targets + r->count;
@@ -195,5 +222,6 @@ enum outcome job_run(struct restore *r)
     if (how == DONE) {
         say_way_back(r);
     }
-    return conclude(r, how);
+    how = conclude(r, how);
+    return how == DONE ? duplicates_report(r) : how;
 }
