@@ -1,0 +1,7 @@
+# SPDX-License-Identifier: MIT
+if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest AND TARGET service-backup
+   AND TARGET procedure-redis AND TARGET procedure-transfer)
+  kvs_pytest(checks test_checks.py test_previous.py LABELS threads)
+  kvs_pytest(unique test_unique.py LABELS threads)
+  kvs_pytest(duplicates test_duplicates.py)
+endif()
