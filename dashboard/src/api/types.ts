@@ -110,6 +110,7 @@ export interface Index {
   name: string;
   type: string; // 'string' or 'number' for each member, separated by commas
   path?: string;
+  unique?: 'table' | 'partition_key' | undefined;
 }
 
 export interface Split {
@@ -143,7 +144,12 @@ export interface Table {
   split?: Split;
   unclean_recovery: 'manual' | 'balanced' | 'proactive';
   indexes: Index[];
-  refused_indexes?: { name: string; reason: string }[];
+  refused_indexes?: { name: string; reason: string }[]; // a check has the name '(check)'
+  check?: string;
+  check_id?: number; // while the stored items are tested against the check
+  keep_previous?: boolean;
+  scan?: object; // while the unique indexes are scanned for duplicates
+  duplicates?: { index: string; reason: string }[];
   created_at: number;
 }
 

@@ -60,6 +60,19 @@ function IndexFields({
           </select>
         </label>
       ))}
+      <label class="unique">
+        <span>Unique</span>
+        <select
+          value={x.unique ?? ''}
+          onChange={(e) =>
+            onChange({ unique: (e.currentTarget.value || undefined) as Index['unique'] })
+          }
+        >
+          <option value="">no</option>
+          <option value="table">in the table</option>
+          <option value="partition_key">in each partition key</option>
+        </select>
+      </label>
       <button
         type="button"
         class="btn bare"

@@ -11,18 +11,29 @@ import { refresh } from '../../api/poll.ts';
 import { figureText, useFigures, type Figures } from '../../api/tables.ts';
 import { useMap } from '../../api/servers.ts';
 import type { Table } from '../../api/types.ts';
+import { useAction } from '../../lib/action.ts';
 import { may } from '../../lib/access.ts';
 import { partitionsOf, partitionsText } from '../../lib/cluster/map.ts';
 import { bytes, count, many, perSecond } from '../../lib/format.ts';
+import { uniqueness } from '../../lib/items/indexes.ts';
 import { membersOf } from '../../lib/items/members.ts';
 import { go, href } from '../../lib/route.ts';
 import { BackupButton } from './Backup.tsx';
 import { Confirm } from '../Confirm.tsx';
 import { Icon } from '../Icon.tsx';
+import { Trouble } from '../State.tsx';
 import { RenameForm } from './RenameForm.tsx';
 import { splitCounts, SplitForm } from './SplitForm.tsx';
 import { TableCharts } from './TableCharts.tsx';
-import { DURABILITIES, RECOVERIES, SLOTS, TableForm, WAITS, WHEN_FULL } from './TableForm.tsx';
+import {
+  DURABILITIES,
+  PREVIOUS,
+  RECOVERIES,
+  SLOTS,
+  TableForm,
+  WAITS,
+  WHEN_FULL,
+} from './TableForm.tsx';
 
 const Fact = ({ name, children }: { name: string; children: ComponentChildren }) => (
   <div>
@@ -59,6 +70,38 @@ function Harm({ table }: { table: Table }) {
       <Icon name={severity} />{' '}
       <a href={href('partitions', { find: `${table.name}/` })}>{partitionsText(list)}</a>
     </p>
+  );
+}
+
+/* The items that break a unique index, after a restore or an unclean election. */
+function Duplicates({ table }: { table: Table }) {
+  const action = useAction();
+  const scan = async () => {
+    await callJson('PATCH', `/v1/tables/${table.name}`, { json: { scan_indexes: true } });
+    refresh('/v1/');
+  };
+
+  return (
+    <>
+      {table.duplicates?.map((pair) => (
+        <p class="harm" key={pair.index + pair.reason}>
+          <Icon name="warn" /> In the unique index {pair.index}, {pair.reason}.
+        </p>
+      ))}
+      {table.duplicates && may('operator') && (
+        <div class="acts">
+          <button
+            class="btn"
+            disabled={action.busy || !!table.scan}
+            onClick={() => void action.run(scan)}
+          >
+            Scan again
+          </button>
+          <span class="quiet">First change or delete one item of each pair.</span>
+          <Trouble error={action.error} />
+        </div>
+      )}
+    </>
   );
 }
 
@@ -122,6 +165,13 @@ function Settings({ table }: { table: Table }) {
       {table.split_above_bytes ? (
         <Fact name="Redis strings in pieces">above {bytes(table.split_above_bytes)}</Fact>
       ) : null}
+      {table.check && (
+        <Fact name="Check for new values">
+          <code>{table.check}</code>
+          {table.check_id && <span class="quiet"> is being tested on the stored items</span>}
+        </Fact>
+      )}
+      {table.keep_previous && <Fact name="Removed items in the change feed">{PREVIOUS.true}</Fact>}
       <Fact name="Primary key index">{table.index}</Fact>
       {table.indexes.length > 0 && (
         <Fact name="Secondary indexes">
@@ -135,6 +185,8 @@ function Settings({ table }: { table: Table }) {
                     {m.path ? <code>{m.path}</code> : 'values set by clients'}, {m.type}
                   </span>
                 ))}
+                {uniqueness(i)}
+                {i.unique && table.scan && ', being scanned for duplicates'}
                 {built(f?.sums.building.get(i.name))}
                 {leftOut(f?.sums.leftOut.get(i.name))}
               </span>
@@ -143,10 +195,11 @@ function Settings({ table }: { table: Table }) {
         </Fact>
       )}
       {table.refused_indexes && (
-        <Fact name="Indexes that were not added">
+        <Fact name="Indexes and checks that were not added">
           {table.refused_indexes.map((i) => (
             <div key={i.name}>
-              {i.name} <span class="quiet">was dropped, because {i.reason}.</span>
+              {i.name === '(check)' ? 'A new check' : i.name}{' '}
+              <span class="quiet">was dropped, because {i.reason}.</span>
             </div>
           ))}
         </Fact>
@@ -164,6 +217,7 @@ export function TableDetail({ table }: { table: Table }) {
     <>
       <h2 class="mono">{table.name}</h2>
       <Harm table={table} />
+      {mode.value === '' && <Duplicates table={table} />}
       {table.split && (
         <p class="harm">
           <a href="#jobs">Being split into {table.split.partitions} partitions</a>:{' '}

@@ -30,6 +30,7 @@ export const DURABILITIES = {
   always: 'on disk before the reply',
   interval: 'on disk shortly after the reply',
 };
+export const PREVIOUS = { false: 'show only their keys', true: 'show their last values' };
 export const SLOTS = {
   off: 'off: any keys in one transaction',
   warn: 'warn: count what slots would refuse',
@@ -40,6 +41,9 @@ export const RECOVERIES = {
   balanced: 'elect the replica that was in sync last',
   proactive: 'elect any replica',
 };
+
+/* A new table gets these only if the user has changed them. Older clusters lack the last two. */
+const SENT_IF_CHOSEN: SettingName[] = ['slots', 'check', 'keep_previous'];
 
 interface Props {
   table?: Table;
@@ -123,7 +127,7 @@ export function TableForm({ table: live, onDone }: Props) {
         json: {
           ...requestOf(
             fields,
-            SETTING_NAMES.filter((n) => n !== 'slots' || draft.isChanged(n)),
+            SETTING_NAMES.filter((n) => !SENT_IF_CHOSEN.includes(n) || draft.isChanged(n)),
           ),
           name,
           partitions: optionalSizeOf(fields, 'partitions', 'the number of partitions'),
@@ -208,6 +212,14 @@ export function TableForm({ table: live, onDone }: Props) {
         {input('max_items', 'no limit')}
         {input('max_bytes', 'no limit')}
         {choice('when_full', WHEN_FULL)}
+        {!(table && isDatabase(table)) && (
+          <>
+            {choice('keep_previous', PREVIOUS)}
+            <div class="whole-row">
+              {input('check', 'such as @.left >= 0', { class: 'mono', spellcheck: false })}
+            </div>
+          </>
+        )}
         {!table && (
           <>
             <Choice

@@ -10,11 +10,18 @@ export const plain = (x: Index) => ({
   name: x.name,
   type: x.type,
   ...(x.path ? { path: x.path } : {}),
+  ...(x.unique ? { unique: x.unique } : {}),
 });
+
+/* What follows the description of an index if it is unique. */
+export const uniqueness = (x: Index) =>
+  x.unique ? { table: ', unique', partition_key: ', unique in each partition key' }[x.unique] : '';
 
 /* The definitions by the labels of the indexes, to compare them. */
 export const indexFacts = (list: Index[]): Facts =>
-  Object.fromEntries(list.map((x) => [indexLabel(x), `${x.path ?? ''} ${x.type}`.trim()]));
+  Object.fromEntries(
+    list.map((x) => [indexLabel(x), `${x.path ?? ''} ${x.type}${uniqueness(x)}`.trim()]),
+  );
 
 const indexLabel = (x: Index) => `The index ${x.name}`;
 
@@ -34,7 +41,10 @@ export function indexesEdited(seen: Index[], edited: Index[], present: Index[]) 
 /* For PATCH. An index can change under its name only if the whole list is given. */
 export function indexChanges(before: Index[], after: Index[]) {
   const same = (a: Index, b: Index) =>
-    a.name === b.name && a.type === b.type && (a.path ?? '') === (b.path ?? '');
+    a.name === b.name &&
+    a.type === b.type &&
+    (a.path ?? '') === (b.path ?? '') &&
+    a.unique === b.unique;
   const added = after.filter((a) => !before.some((b) => same(a, b))).map(plain);
   const dropped = before.filter((b) => !after.some((a) => same(a, b))).map((b) => b.name);
 

@@ -20,6 +20,8 @@ export const settingsOf = (table?: Table) => ({
   max_items: table?.max_items ? count(table.max_items) : '',
   max_bytes: table?.max_bytes ? exactBytes(table.max_bytes) : '',
   when_full: table?.when_full ?? 'refuse',
+  check: table?.check ?? '',
+  keep_previous: String(table?.keep_previous ?? false),
 });
 
 export type SettingName = keyof ReturnType<typeof settingsOf>;
@@ -36,11 +38,13 @@ export const SETTING_LABELS: Record<SettingName, string> = {
   max_items: 'Maximum number of items',
   max_bytes: 'Maximum size of all items',
   when_full: 'When full',
+  check: 'Check for new values',
+  keep_previous: 'Removed items in the change feed',
 };
 
 export const SETTING_NAMES = Object.keys(SETTING_LABELS) as SettingName[];
 
-function memberOf(fields: FormData, name: SettingName): string | number | undefined {
+function memberOf(fields: FormData, name: SettingName): string | number | boolean | undefined {
   switch (name) {
     case 'replication_factor':
     case 'min_in_sync_replicas':
@@ -53,6 +57,8 @@ function memberOf(fields: FormData, name: SettingName): string | number | undefi
       return optionalSizeOf(fields, name, 'the size of the table') ?? 0;
     case 'ttl':
       return apiDuration(textOf(fields, name)) || 'none';
+    case 'keep_previous':
+      return textOf(fields, name) === 'true';
     default:
       return textOf(fields, name);
   }
