@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Users with unique mail addresses, who pay each other. The page "Transactions" of the
-manual explains it.
+"""Users who pay each other. The page "Transactions" of the manual explains it.
 
     wallets.py [URL]
 """
@@ -14,10 +13,10 @@ from concurrent.futures import ThreadPoolExecutor
 import kvs
 
 client = kvs.connect(sys.argv[1] if len(sys.argv) > 1 else "http://127.0.0.1:9200")
-for name in ("wallets", "payments", "users", "mails"):
+for name in ("wallets", "payments", "users"):
     client.create_table(name, if_absent=True)
 wallets, payments = client.table("wallets"), client.table("payments")
-users, mails = client.table("users"), client.table("mails")
+users = client.table("users")
 
 
 class TooPoor(Exception):
@@ -40,7 +39,6 @@ def pay(payment: str, payer: str, payee: str, amount: int) -> None:
 
 def sign_up(user: str, address: str) -> bool:
     operations = client.operations()
-    operations.put(mails, address.lower(), {"user": user}, if_absent=True)
     operations.put(users, user, {"mail": address}, if_absent=True)
     operations.put(wallets, user, 100)
     try:
@@ -50,28 +48,14 @@ def sign_up(user: str, address: str) -> bool:
     return True
 
 
-def change_address(user: str, address: str) -> None:
-    def change(tx: kvs.Transaction) -> None:
-        item = tx.get(users, user)
-        if item is None:
-            raise KeyError(user)
-        tx.delete(mails, item.value["mail"].lower())
-        tx.put(mails, address.lower(), {"user": user}, if_absent=True)
-        tx.patch(users, user, {"mail": address})
-
-    client.transaction(change)
-
-
 def total(names: list[str]) -> int:
     items = client.read([(wallets, name) for name in names])
     return sum(item.value for item in items if item)
 
 
 def main() -> None:
-    print("ann:", sign_up("ann", "ann@example.org"))
-    print("bob:", sign_up("bob", "Ann@example.org"), sign_up("bob", "bob@example.org"))
-    change_address("ann", "anna@example.org")
-    print("addresses:", *(item.key for item in mails.list()))
+    print("ann:", sign_up("ann", "ann@example.org"), sign_up("ann", "a@example.org"))
+    print("bob:", sign_up("bob", "bob@example.org"))
 
     with ThreadPoolExecutor(4) as threads:
         # Each of the ten payments is made twice, and counts once.

@@ -55,6 +55,10 @@ python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$ur
 run_page transactions
 printed '"value":"35"' '"value":"170"'
 
+run_page rules
+printed '@.left >= 0. is false' "index 'mail' is unique" "'nick' was not added"
+value_is shelves tea '{"name": "Tea", "left": 1}'
+
 run_page guarantees
 value_is stock coffee 4
 returns 0 'refused partly lost 503:not_applied 429:not_applied lost 504:unknown' \

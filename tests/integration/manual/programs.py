@@ -21,9 +21,8 @@ with paper and 'printer 2': 6
 20 tickets from Printer 24
 """
 WALLETS = """\
-ann: True
-bob: False True
-addresses: anna@example.org bob@example.org
+ann: True False
+bob: True
 totals meanwhile: 200
 ann has 30 and bob has 170
 too poor: ann
