@@ -11,6 +11,8 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "api/api.h"
+#include "operations/holders.h"
 #include "serial.h"
 
 #define CLIENTS    3u
@@ -19,6 +21,7 @@
 #define AGAIN_MS   200u
 #define BODY_SIZE  1024u
 #define VISITS_MAX 3u
+#define LOSS_MS    7u
 
 /* The accounts of serial.h. The items of GATHERED have one partition key. */
 enum { GATHERED = 2, PLAIN_FIRST, COUNTER = PLAIN_FIRST + 2, ACCOUNT_COUNT };
@@ -303,6 +306,38 @@ static void on_answer(struct exchange *x, int rc)
     order_end(o, has_succeeded);
 }
 
+/* ---- lost observers -------------------------------------------------------------------------- */
+
+/* Nobody finds it under its new name, and the next upkeep frees it. */
+static void observer_lose(struct world *w, const struct part *part)
+{
+    const struct holds *holds = part == NULL ? NULL : part->partition->holds;
+    struct holder *h = holds == NULL ? NULL : TAILQ_LAST(&holds->claims, holder_list);
+
+    if (h != NULL && h->kind == HOLDER_RANGE && world_random(w, 8) == 0) {
+        h->owner = 1;
+        h->due_ns = 0;
+    }
+}
+
+/* A failover loses them too, but seldom between the two rounds of a look. */
+static void observers_lose(void *ledgers)
+{
+    struct ledgers *all = ledgers;
+    const struct node *n = &all->world->nodes[world_server(all->world)];
+    const struct storage *s = node_ready(n) ? n->instances[n->instance_count - 1].self : NULL;
+    const struct map *m = s == NULL ? NULL : s->loops[0].map;
+
+    for (uint32_t i = 0; m != NULL && i < m->table_count; i++) {
+        for (uint32_t k = 0; k < m->tables[i]->partition_count; k++) {
+            observer_lose(all->world, m->tables[i]->parts[k]);
+        }
+    }
+    if (all->is_running) {
+        world_after(all->world, world_random(all->world, LOSS_MS * MS), observers_lose, all);
+    }
+}
+
 /* ---- begin and end --------------------------------------------------------------------------- */
 
 void ledgers_begin(struct world *w)
@@ -330,6 +365,9 @@ void ledgers_begin(struct world *w)
     }
     for (uint32_t i = 0; i < CLIENTS; i++) {
         think(all);
+    }
+    if (w->seed % 2 == 0) {
+        observers_lose(all);
     }
 }
 
