@@ -76,7 +76,7 @@ struct table {
     uint32_t unchecked_from;           /* J15: the first id of an unchecked index; or 0 */
     char *check, *former_check;        /* these three become a struct table_checks */
     uint32_t check_id;
-    /* U18, U19: the scan that the metadata service wants, or 0; and the first index that it covers. */
+    /* U18, U19: the scan that the metadata service wants, or 0; and its first index. */
     uint64_t scan_id;
     uint32_t scan_from;
     /* Why this server neither serves the table nor deletes its data; NULL: it serves it. */

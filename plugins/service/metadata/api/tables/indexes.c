@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Checks new indexes and checks: their paths and filters, which the state machine keeps as text, and
- * what the storage servers say about the stored items (J15, U18). */
+ * Checks new indexes and checks: their paths and filters, which the state machine keeps as text,
+ * and what the storage servers say about the stored items (J15, U18). */
 #include "index_paths.h"
 #include "metadata.h"
 #include "json/forms.h"

@@ -77,7 +77,7 @@ int conformity_step(struct partition *p, uint32_t max)
     struct trial t = {.p = p, .work_end = p->items.work + max};
     int rc;
 
-    if (c->unchecked_id == 0 || c->conformity != CONFORMITY_OPEN || !partition_knows_committed(p)) {
+    if (c->unchecked_id == 0 || c->conformity != CONFORMITY_OPEN || !log_knows_committed(&p->log)) {
         return 0;
     }
     if (c->horizon == 0) {

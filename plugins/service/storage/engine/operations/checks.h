@@ -35,7 +35,7 @@ struct checks {
  * WRITE_CHECK_FAILED. After the last, `culprit` says what is wrong with the value. */
 uint32_t check_test(struct partition *p, struct check *check, const struct item *it,
                     char culprit[CULPRIT_SIZE]);
-/* Returns WRITE_NONE if the new version may be stored, and otherwise the result of its operation. */
+/* Returns WRITE_NONE if the new version may be stored, or else the result of its operation. */
 uint32_t checks_test(struct partition *p, struct write_op *op, const struct item *fresh,
                      struct kvs_arena *arena);
 

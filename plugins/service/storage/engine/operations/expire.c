@@ -9,8 +9,8 @@
  * waits until followers have the former one. A round grows by what clients have written meanwhile,
  * so that it keeps up with them.
  *
- * U21: records that have the removed values are large. So a call also ends by size, and does not run
- * ahead of the disk. */
+ * U21: records that have the removed values are large. So a call also ends by size, and does not
+ * run ahead of the disk. */
 #include "operations/operations.h"
 
 #define ROUND_MIN 512u
