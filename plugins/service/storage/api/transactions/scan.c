@@ -260,10 +260,13 @@ static void scan_go_on(struct scan *scan);
 static int page_take(struct scan *scan, uint32_t partition, struct kvs_slice page)
 {
     const char *copy = kvs_arena_strdup(&scan->arena, page);
-    struct kvs_reader in = kvs_read_begin(kvs_slice(copy, copy == NULL ? 0 : page.len));
+    struct kvs_reader in = kvs_read_begin(kvs_slice(copy, page.len));
     struct row row = {.partition = partition};
     struct kvs_slice next;
 
+    if (copy == NULL) {
+        return 0;
+    }
     while ((row.position = kvs_read_sized(&in)).len > 0) {
         row.version.epoch = kvs_read_u32(&in);
         row.version.offset = kvs_read_u64(&in);
