@@ -159,8 +159,8 @@ struct world {
     struct transfers *transfers; /* only with conf.transactions, like the next two */
     struct ledgers *ledgers;
     struct users *users;
-    struct late *late;           /* only with conf.late */
-    uint32_t has_forked;         /* see late.c */
+    struct late *late;   /* only with conf.late */
+    uint32_t has_forked; /* see late.c */
 };
 
 uint64_t world_random(struct world *w, uint64_t below);

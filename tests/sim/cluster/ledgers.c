@@ -2,10 +2,10 @@
  *
  * Clients of queries in transactions; see cluster.h.
  *
- * A *ledger* is the set of items that name it, and these lie in any partitions. It only grows, so the
- * number of its items is its version, and a phantom makes a version twice or breaks the serial order
- * (serial.c). Functions query some ledgers, and add an item to one of them or to a counter. The other
- * ledgers each have one client, which adds its items with plain puts. */
+ * A *ledger* is the set of items that name it, and these lie in any partitions. It only grows, so
+ * the number of its items is its version, and a phantom makes a version twice or breaks the serial
+ * order (serial.c). Functions query some ledgers, and add an item to one of them or to a counter.
+ * The other ledgers each have one client, which adds its items with plain puts. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdarg.h>
@@ -35,7 +35,8 @@ struct visit {
     char version[40];
 };
 
-/* A request, with all its attempts. One that PREPARES is a read after which a function commits. One that TALLIES reads and adds to the counter at once. */
+/* A request, with all its attempts. One that PREPARES is a read after which a function commits. One
+ * that TALLIES reads and adds to the counter at once. */
 struct order {
     struct ledgers *all;
     enum kind kind;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Clients of a unique index; see cluster.h. They give a few users a few addresses in every way, free
- * them, and let them expire.
+ * Clients of a unique index; see cluster.h. They give a few users a few addresses in every way,
+ * free them, and let them expire.
  *
  *   no consistent read shows two users with one address
  *   an address that nobody else wants is never refused
@@ -43,7 +43,8 @@ static void audit_judge(const struct exchange *x)
         values[i] = json_object_get(json_object_get(json_array_get(results, i), "item"), "value");
         for (uint32_t k = 0; k < i && values[i] != NULL; k++) {
             if (json_equal(values[i], values[k])) {
-                world_fail(x->world, "the users %u and %u both have %s", k, i, json_string_value(values[i]));
+                world_fail(x->world, "the users %u and %u both have %s", k, i,
+                           json_string_value(values[i]));
             }
         }
     }
@@ -92,7 +93,8 @@ static void audit(struct request *r)
     char *at = r->body;
 
     for (uint32_t i = 0; i < USERS; i++) {
-        at += snprintf(at, (size_t)(r->body + BODY_SIZE - at), "%c" OPERATION "\"get\"}", i == 0 ? '[' : ',', i);
+        at += snprintf(at, (size_t)(r->body + BODY_SIZE - at), "%c" OPERATION "\"get\"}",
+                       i == 0 ? '[' : ',', i);
     }
     *at = ']';
     r->is_audit = 1;
@@ -109,7 +111,8 @@ static void think(void *users)
 {
     struct users *all = users;
     struct world *w = all->world;
-    uint32_t user = (uint32_t)world_random(w, USERS), other = (user + 1 + (uint32_t)world_random(w, USERS - 1)) % USERS;
+    uint32_t user = (uint32_t)world_random(w, USERS),
+             other = (user + 1 + (uint32_t)world_random(w, USERS - 1)) % USERS;
     uint32_t address = (uint32_t)world_random(w, ADDRESSES), next = (address + 1) % ADDRESSES;
     uint64_t what = world_random(w, 16);
     struct request *r;
@@ -124,14 +127,21 @@ static void think(void *users)
         r->is_fresh = 1; /* this also frees the former address */
         put(r, ADDRESSES + all->fresh_count++, "none");
     } else if (what < 9) {
-        (void)snprintf(r->body, BODY_SIZE, "[{\"op\":\"put\",\"key\":\"u%u\",\"json\":" VALUE "},{\"op\":\"%s\",\"key\":\"u%u\",\"ttl\":\"1s\"%s}]",
-                       user, address, what == 7 ? "touch" : "patch", other, what == 7 ? "" : ",\"merge\":{\"mail\":\"m0\"}");
+        (void)snprintf(r->body, BODY_SIZE,
+                       "[{\"op\":\"put\",\"key\":\"u%u\",\"json\":" VALUE
+                       "},{\"op\":\"%s\",\"key\":\"u%u\",\"ttl\":\"1s\"%s}]",
+                       user, address, what == 7 ? "touch" : "patch", other,
+                       what == 7 ? "" : ",\"merge\":{\"mail\":\"m0\"}");
         send(r, "items.batch", PARAMS("table", "users"));
     } else if (what < 11) {
-        (void)snprintf(r->body, BODY_SIZE, "[" OPERATION "\"put\",\"json\":" VALUE "}," OPERATION "\"delete\"}]", user, address, other);
+        (void)snprintf(r->body, BODY_SIZE,
+                       "[" OPERATION "\"put\",\"json\":" VALUE "}," OPERATION "\"delete\"}]", user,
+                       address, other);
         send(r, "transactions.commit", NULL);
     } else if (what < 12) {
-        (void)snprintf(r->body, BODY_SIZE, "[" OPERATION "\"put\",\"json\":" VALUE "}," OPERATION "\"put\",\"json\":" VALUE "}]",
+        (void)snprintf(r->body, BODY_SIZE,
+                       "[" OPERATION "\"put\",\"json\":" VALUE "}," OPERATION
+                       "\"put\",\"json\":" VALUE "}]",
                        user, address, other, world_random(w, 4) == 0 ? address : next);
         send(r, "transactions.commit", NULL);
     } else {
@@ -145,9 +155,11 @@ void users_begin(struct world *w)
     char *spec = world_alloc(256);
 
     *all = (struct users){.world = w, .is_running = 1};
-    (void)snprintf(spec, 256, "{\"name\":\"users\",\"partitions\":%u,\"replication_factor\":%u,\"indexes\":"
-                   "[{\"name\":\"mail\",\"path\":\"$.mail\",\"type\":\"string\",\"unique\":\"table\"}]}",
-                   w->seed % 4 == 0 ? 1u : 3u, world_factor(w));
+    (void)snprintf(
+        spec, 256,
+        "{\"name\":\"users\",\"partitions\":%u,\"replication_factor\":%u,\"indexes\":"
+        "[{\"name\":\"mail\",\"path\":\"$.mail\",\"type\":\"string\",\"unique\":\"table\"}]}",
+        w->seed % 4 == 0 ? 1u : 3u, world_factor(w));
     insist(w, "tables.create", spec);
     for (uint32_t i = 0; i < CLIENTS; i++) {
         think(all);

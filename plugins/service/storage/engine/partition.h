@@ -398,8 +398,8 @@ struct write_batch {
     /* After TURN_MISSED: hold_wait.horizon, and the `detail` for WRITE_HELD. */
     uint64_t horizon;
     const char *held_detail;
-    /* U15: what is known about the values of unique indexes. If it is NULL, no operation can give an
-     * item a new one. */
+    /* U15: what is known about the values of unique indexes. If it is NULL, no operation can give
+     * an item a new one. */
     struct takings *takings;
     struct write_batch *next;       /* used by the partition */
     uint64_t last_offset, since_ns; /* used by the partition */

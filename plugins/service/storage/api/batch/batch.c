@@ -158,7 +158,8 @@ static struct partition *part_for(const struct batch_request *b, uint32_t partit
 
 enum progress { GROUP_ENDED, GROUP_GOES_ON, GROUP_LOOKS };
 
-/* Writes the next slice of a group. `work` limits its size. After GROUP_LOOKS, l->task is run later. */
+/* Writes the next slice of a group. `work` limits its size. After GROUP_LOOKS, l->task is run
+ * later. */
 static enum progress group_write(struct batch_loop *l, struct group *g, uint32_t *work)
 {
     struct storage *svc = g->b->svc;

@@ -43,7 +43,8 @@ struct operation {
     const char *wrong;      /* why it is invalid, or NULL */
     struct kvs_slice text;  /* the operation as written in the body */
     struct kvs_slice value; /* what its result announces in the lean form */
-    /* U6: it is a query. Then `op` is a check without a key, and transactions/query.c parses the text. */
+    /* U6: it is a query. Then `op` is a check without a key, and transactions/query.c parses the
+     * text. */
     uint32_t is_query;
 };
 

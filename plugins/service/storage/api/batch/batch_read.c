@@ -413,7 +413,8 @@ static int take_member(struct reading *rd, struct kvs_slice name)
         return -1;
     }
     if (rd->op->wrong != NULL && member != M_OP && member != M_TABLE) {
-        /* Report only the first error: an operation may have thousands. A query has other members. */
+        /* Report only the first error: an operation may have thousands. A query has other
+         * members. */
         return kvs_json_skip(&rd->r, &v);
     }
     if (member < 0) {

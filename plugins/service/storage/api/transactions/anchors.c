@@ -2,9 +2,10 @@
  *
  * U11: lets the transactions that have the same query take turns; see transactions.h.
  *
- * The *anchor* of a query is a hash of its range, which is reserved like an item in the partition of
- * that hash. Without it, functions that count and then add would all make each other fail. Safety never
- * depends on it. Anchors are reserved before items, and in a fixed order, so nobody waits in a circle. */
+ * The *anchor* of a query is a hash of its range, which is reserved like an item in the partition
+ * of that hash. Without it, functions that count and then add would all make each other fail.
+ * Safety never depends on it. Anchors are reserved before items, and in a fixed order, so nobody
+ * waits in a circle. */
 #include <stdlib.h>
 
 #include "api/scope.h"
@@ -64,7 +65,8 @@ static void on_reserved(struct message *m, int rc)
     anchor_send(c, anchor + 1);
 }
 
-/* Reserves the next one that is needed. A first attempt needs those of the tables that it writes. */
+/* Reserves the next one that is needed. A first attempt needs those of the tables that it
+ * writes. */
 static void anchor_send(struct coordinator *c, struct anchor *anchor)
 {
     const struct attempt *a = &c->attempt;

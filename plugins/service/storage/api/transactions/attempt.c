@@ -298,7 +298,8 @@ static void on_looked(struct coordinator *c)
     round_end(c);
 }
 
-/* U10. If a write has failed, an outdated query may be the cause, and then that has to be reported. */
+/* U10. If a write has failed, an outdated query may be the cause, and then that has to be
+ * reported. */
 static void on_staged(struct coordinator *c)
 {
     const struct attempt *a = &c->attempt;

@@ -2,8 +2,8 @@
  *
  * U10: asks the partitions for the results of a transaction's queries; see transactions.h.
  *
- * Each partition leaves an observer. If all of them are quiet in a second round, the results were all
- * true at one moment between the rounds. A single look needs no second round. */
+ * Each partition leaves an observer. If all of them are quiet in a second round, the results were
+ * all true at one moment between the rounds. A single look needs no second round. */
 #include "api/scope.h"
 #include "api/transactions/transactions.h"
 

@@ -2,8 +2,8 @@
  *
  * U6: parses the operations `query` of a transaction; see transactions.h.
  *
- * Their members are the parameters of items.query, or without `index` those of items.list. So they become
- * the arguments of that method, and list/list_query.c checks them. */
+ * Their members are the parameters of items.query, or without `index` those of items.list. So they
+ * become the arguments of that method, and list/list_query.c checks them. */
 #include "api/list/list.h"
 #include "api/transactions/transactions.h"
 

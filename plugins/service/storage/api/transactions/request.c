@@ -144,7 +144,8 @@ static int answer_unsupported(struct batch_request *b)
     return 0;
 }
 
-/* U9: the writes of a transaction with a query go into intents, which Redis commands would wait for. */
+/* U9: the writes of a transaction with a query go into intents, which Redis commands would wait
+ * for. */
 static int answer_unstageable(const struct coordinator *c)
 {
     struct batch_request *b = c->b;

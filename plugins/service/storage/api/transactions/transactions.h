@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Shared by the files for transactions. T1 to T18 are the rules in ../../transactions.md, and U6 to U17 those in ../../rules.md.
+ * Shared by the files for transactions. T1 to T18 are the rules in ../../transactions.md, and U6 to
+ * U17 those in ../../rules.md.
  *
  *   request.c      checks a request, and takes it to its home
  *   plan.c         sorts its operations by partition, and collects what the partitions reply
@@ -211,7 +212,8 @@ void deliveries_look(struct loop *l);
 /* Whether the table was deleted, and not only unknown to an outdated map. */
 int lineage_is_gone(const struct map *m, uint32_t first_id);
 
-/* ---- participant.c, witness.c ----------------------------------------------------------------- */
+/* ---- participant.c, witness.c
+ * ----------------------------------------------------------------- */
 
 struct step {
     struct route route; /* must be first */
@@ -340,8 +342,8 @@ struct attempt {
     struct party *parties, *home; /* [party_count], in the order of T10; a read has no home */
     uint32_t party_count, awaited_count;
     void (*then)(struct coordinator *c); /* when nothing is awaited any more */
-    /* U9: all its operations go into intents, so that it can look before it decides. Its home has no
-     * operations then, and is not one of the parties. */
+    /* U9: all its operations go into intents, so that it can look before it decides. Its home has
+     * no operations then, and is not one of the parties. */
     uint32_t is_staged;
     struct look *looks;     /* [look_count], in the order of their queries */
     struct anchor *anchors; /* [anchor_count], in the order of T10 */

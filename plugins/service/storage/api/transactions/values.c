@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * U16: finds the operations of a transaction that take a value of a unique index which another item has
- * at its end; see transactions.h.
+ * U16: finds the operations of a transaction that take a value of a unique index which another item
+ * has at its end; see transactions.h.
  *
  * The parties report all such values of the items that they write. So a value is in use if it is
  * reported for two items, or if an item has it that the transaction does not write. */

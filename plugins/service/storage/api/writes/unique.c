@@ -2,9 +2,9 @@
  *
  * U15: a plain write that gives an item a new value of a unique index; see writes.h.
  *
- * Its partition claims the values, the partitions of the table are asked whether they are free, and the
- * write runs again. A claim lasts only until then. So a write that has to wait for something else
- * holds nothing meanwhile, and asks anew. */
+ * Its partition claims the values, the partitions of the table are asked whether they are free, and
+ * the write runs again. A claim lasts only until then. So a write that has to wait for something
+ * else holds nothing meanwhile, and asks anew. */
 #include "api/transactions/transactions.h"
 
 struct search {

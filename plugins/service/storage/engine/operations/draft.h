@@ -24,7 +24,8 @@ struct draft {
 };
 
 /* Executes the operations of an atomic batch by the rules of a transaction. Unless it returns 0,
- * there is no draft. wb->takings gets the values of unique indexes, which nothing has tested yet. */
+ * there is no draft. wb->takings gets the values of unique indexes, which nothing has tested
+ * yet. */
 int draft_begin(struct partition *p, struct write_batch *wb, struct draft *ret_d);
 void draft_undo(struct partition *p, const struct draft *d);
 

@@ -138,7 +138,8 @@ uint64_t hold_of_value(struct kvs_slice value);
 /* The first item that has the value and `counts`, even if it has expired; or NULL. */
 const struct item *owner_find(struct partition *p, struct kvs_slice value, uint32_t read,
                               owner_fn *counts, const void *arg);
-/* Returns WRITE_NONE if the new version may be stored, and otherwise the result of its operation. */
+/* Returns WRITE_NONE if the new version may be stored, and otherwise the result of its
+ * operation. */
 uint32_t unique_test(struct partition *p, struct write_op *op, const struct item *fresh,
                      struct kvs_arena *arena);
 /* Precedes the operations of a plain write. Returns 0, WRITE_MUST_LOOK or KVS_ENOMEM. */

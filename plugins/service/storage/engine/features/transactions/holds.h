@@ -49,7 +49,8 @@ enum hold_turn partition_await_read(struct partition *p, struct hold_wait *w,
 enum hold_turn partition_await_calm(struct partition *p, struct hold_wait *w,
                                     struct kvs_task *task);
 
-/* T10: reserves items for RESERVED_MS_MAX. Those who wait are served in their order. Without a task, it does not wait. */
+/* T10: reserves items for RESERVED_MS_MAX. Those who wait are served in their order. Without a
+ * task, it does not wait. */
 enum hold_turn partition_reserve(struct partition *p, struct hold_wait *w, uint64_t owner,
                                  struct kvs_slice holds, struct kvs_task *task);
 /* Whether a transaction with this reservation can use the items without passing anybody. */

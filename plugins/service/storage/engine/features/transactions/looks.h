@@ -4,8 +4,8 @@
  * query in a transaction, or for the owners of unique values. U6 to U17 are the rules in rules.md.
  *
  * A *rival* is another request that is about to change what is looked at. Of two that look at each
- * other, the one with the lower id waits, and the other one gives up all that it has. A request that
- * holds nothing has the id 0, so it always waits. */
+ * other, the one with the lower id waits, and the other one gives up all that it has. A request
+ * that holds nothing has the id 0, so it always waits. */
 #ifndef STORAGE_LOOKS_H
 #define STORAGE_LOOKS_H
 
@@ -46,8 +46,8 @@ struct range_look {
     const struct sight *sight;
     /* If it is not 0, an observer with this id stays until partition_look_again. */
     uint64_t observer;
-    /* Gets the items of each span in turn, with their positions behind its head. Returns 0 to go on.
-     * The rows are valid only after LOOK_DONE or LOOK_PENDING. */
+    /* Gets the items of each span in turn, with their positions behind its head. Returns 0 to go
+     * on. The rows are valid only after LOOK_DONE or LOOK_PENDING. */
     int (*take)(void *arg, struct partition *p, const struct item_view *item,
                 struct kvs_slice position, struct kvs_slice selected);
     void *arg;

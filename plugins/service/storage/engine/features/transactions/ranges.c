@@ -2,11 +2,13 @@
  *
  * U10: reads the result of a query for a transaction, and notices when that changes; see looks.h.
  *
- * An observer has the query itself, and tests each new version of the partition against it. So a write
- * that leaves the result as it is disturbs nobody. */
+ * An observer has the query itself, and tests each new version of the partition against it. So a
+ * write that leaves the result as it is disturbs nobody. */
 #include "features/transactions/transactions_private.h"
 
-#define RANGE_HOLD         UINT64_C(0x72616e67652d3100) /* by which a write finds all range observers */
+/* By this hold, a write finds all range observers. */
+#define RANGE_HOLD UINT64_C(0x72616e67652d3100)
+
 #define OBSERVED_MS        15000u
 #define PENDING_TESTED_MAX 64u     /* with more uncommitted records, a look waits for them unseen */
 #define EXPIRED_MAX        100000u /* that a look passes, since they are not removed yet */

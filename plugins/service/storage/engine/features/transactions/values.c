@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * U15 to U17: finds out whether the values of unique indexes are free in a partition; see looks.h. */
+ * U15 to U17: finds out whether the values of unique indexes are free in a partition; see
+ * looks.h. */
 #include "features/transactions/transactions_private.h"
 
 static int is_of_others(const struct partition *p, const struct item *it, const void *looker)
@@ -25,8 +26,8 @@ static const struct item *expired_owner(struct partition *p, const struct looker
     return it != NULL && item_expired(it, now_ms) && !item_is_held(p, it) ? it : NULL;
 }
 
-/* U17: a value is free only once its expiry is committed. Otherwise a new leader with a slower clock
- * could renew the item. */
+/* U17: a value is free only once its expiry is committed. Otherwise a new leader with a slower
+ * clock could renew the item. */
 static int owners_expire(struct partition *p, const struct looker *who, const struct takings *k,
                          uint64_t now_ms)
 {
