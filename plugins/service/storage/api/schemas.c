@@ -15,8 +15,9 @@
     "if_version?: string (The operation fails unless the item has this version.), if_absent?: "    \
     "boolean (It fails if the item exists.), if_present?: boolean (It fails unless the item "      \
     "exists.), where?: string (A filter that the item must pass.)"
-#define OPERATION                                                                                  \
-    "op: 'put'|'delete'|'get'|'touch'|'add'|'patch'|'check' (The operation. touch gives an item "  \
+#define OPERATION(more_kinds)                                                                      \
+    "op: 'put'|'delete'|'get'|'touch'|'add'|'patch'|'check'" more_kinds                            \
+    " (The operation. touch gives an item "                                                        \
     "a new expiry time, and add adds to a value that is an integer. check only tests its "         \
     "conditions, in a transaction or an atomic batch.), by?: integer (The amount that an add "     \
     "adds. It can be negative.), " ITEM                                                            \
@@ -29,17 +30,39 @@
     ", select?: string (The members that a get or a patch returns.), json?: any (The "             \
     "value of a put, as JSON.), merge?: any (A JSON Merge Patch.), patch?: [object] (A JSON "      \
     "Patch.), upsert?: boolean (For a put or a patch: a missing item counts as an empty object.)"
-#define READING                                                                                    \
-    "op: 'get'|'check' (The operation. check only tests its conditions, in a transaction or an "   \
+#define READING(more_kinds)                                                                        \
+    "op: 'get'|'check'" more_kinds                                                                 \
+    " (The operation. check only tests its conditions, in a transaction or an "                    \
     "atomic batch.), " KEYS CONDITIONS ", select?: string (The members to return.)"
+#define QUERY                                                                                      \
+    ", index?: string (For a query: a secondary index. Without it, the query is a list of keys. "  \
+    "A query also takes `partition_key`, `where` and `select`, and as `if_version` the version "   \
+    "of "                                                                                          \
+    "its earlier result. Each of its members for bytes has a form that ends with `_base64`.), "    \
+    "eq?: [any] (For a query: the values of the first fields of the index.), "                     \
+    "in?: [any] (For a query: up to 32 values for the field after those of `eq`.), "               \
+    "from?: any (For a query: the smallest value of the next field, inclusive.), "                 \
+    "to?: any (For a query: the largest value of that field, exclusive.), "                        \
+    "prefix?: string (For a query: what that field begins with, or without an index, the key.), "  \
+    "start?: string (For a query without an index: the smallest key, inclusive.), "                \
+    "end?: string (For a query without an index: the largest key, exclusive.), "                   \
+    "order?: 'asc'|'desc' (For a query: the order of its items.), "                                \
+    "limit?: integer (For a query: it returns only the first so many items. Without a limit, it "  \
+    "returns all of them, or fails with 413 if they are more than 1,000.), "                       \
+    "values?: boolean (For a query: false leaves the values out.), "                               \
+    "count?: boolean (For a query: it returns the number of the items instead of them.), "         \
+    "stats?: string (With `count`: the members to sum.), "                                         \
+    "group_by?: string (With `count`: the members whose values form the groups.)"
+#define GROUPS                                                                                     \
+    "groups?: [{by: [any], count: integer, stats: [{count: integer, sum: number, min?: number, "   \
+    "max?: number}]}] (With stats or group_by.)"
 
 const struct kvs_schema STORAGE_SCHEMAS[] = {
     {"Item", "{" ITEM ": string, json?: any (With `select`, in place of a value that is JSON.), "
              "version: string, expires_at: integer|null, indexes: object}"},
     {"ItemPage",
-     "{items?: [Item] (Missing only with count=true.), count?: integer, groups?: [{by: [any], "
-     "count: integer, stats: [{count: integer, sum: number, min?: number, max?: number}]}] (With "
-     "stats or group_by.), examined?: integer (With "
+     "{items?: [Item] (Missing only with count=true.), count?: integer, " GROUPS
+     ", examined?: integer (With "
      "where, count or max_examined: the entries that the page has passed.), previous?: string (For "
      "`before`. The first page has none.), next?: string}"},
     {"Patch", "any (A merge patch is like the members that it sets, with null for those to remove. "
@@ -55,13 +78,15 @@ const struct kvs_schema STORAGE_SCHEMAS[] = {
                    "it has in this table.), tables: string (Only for the archive.)}, "
                    "continued?: boolean}]}"},
     {"LogPage", "{from: integer, next?: integer, changes: [object]}"},
-    {"BatchOperations", "[{" OPERATION "}] ..10000"},
-    {"BatchGets", "[{" READING "}] ..10000"},
-    {"TransactionOperations", "[{" OF_TABLE OPERATION "}] ..1000"},
-    {"TransactionReads", "[{" OF_TABLE READING "}] ..1000"},
+    {"BatchOperations", "[{" OPERATION("") "}] ..10000"},
+    {"BatchGets", "[{" READING("") "}] ..10000"},
+    {"TransactionOperations", "[{" OF_TABLE OPERATION("|'query'") QUERY "}] ..1000"},
+    {"TransactionReads", "[{" OF_TABLE READING("|'query'") QUERY "}] ..1000"},
     {"BatchResults", "[{status: integer, version?: string, value?: string, json?: any (What a "
                      "patch has selected.), expires_at?: integer, "
-                     "item?: Item, problem?: Problem, log?: string, since?: integer, "
+                     "item?: Item, items?: [Item] (Of a query in a transaction. With `if_version`, "
+                     "a query returns only its version.), count?: integer, " GROUPS
+                     ", problem?: Problem, log?: string, since?: integer, "
                      "logs?: any (See the header KVS-Positions.)}]"},
     {"KeyLayouts", "{layouts: [{procedure: string, head_type: string, id_size: integer, "
                    "marker_prefix_base64: string, part_prefix_base64: string, "
