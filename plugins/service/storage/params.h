@@ -387,6 +387,8 @@ PARAM_INDEXES(FIND_PARAMS);
                         "earlier time than that. Requires the role operator"))
 PARAM_INDEXES(CHANGES_PARAMS);
 
+#define LIVE_LIMIT_MAX 100u
+
 /* The hash in a cursor has the arguments from LIVE_INDEX to LIVE_WHERE, in this order. */
 #define LIVE_PARAMS(X)                                                                             \
     FEED_RUN(X, LIVE,                                                                              \
@@ -410,7 +412,13 @@ PARAM_INDEXES(CHANGES_PARAMS);
       WHERE_PARAM("only the items whose values pass this filter, such as @.priority >= 3"))        \
     X(LIVE_SELECT,                                                                                 \
       SELECT_PARAM(                                                                                \
-          "return only these members of each value, in the item's field `json`; $ for all"))
+          "return only these members of each value, in the item's field `json`; $ for all"))       \
+    X(LIVE_LIMIT, KVS_QUERY("limit", UINT, .min = 1, .max = LIVE_LIMIT_MAX,                        \
+                            .help = "follow only the first so many items. Each page that has "     \
+                                    "changes is then the whole result, with `reset`"))             \
+    X(LIVE_ORDER, KVS_QUERY("order", ENUM, .choices = ORDERS,                                      \
+                            .help = "with `limit`: desc takes the items from the end of the "      \
+                                    "range. `sort` ascends in both cases. Default: asc"))
 PARAM_INDEXES(LIVE_PARAMS);
 PARAMS_ALIGNED(LIVE_TABLE, CHANGES_TABLE);
 

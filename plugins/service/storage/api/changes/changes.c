@@ -59,7 +59,7 @@ void feed_woken(struct kvs_task *task)
     kvs_wake(f->svc->host, &f->wait);
 }
 
-static int is_over(const struct feed *f)
+int feed_is_over(const struct feed *f)
 {
     return kvs_mono_ns(f->svc->host) >= f->until_ns || kvs_canceled(f->req) || f->is_stopping;
 }
@@ -244,6 +244,7 @@ static uint64_t kept_bytes_of(const struct feed *f)
         return 0;
     }
     return CALL_BYTES + sizeof *f + sizeof *f->held + sizeof *f->copied +
+           (f->window != NULL ? sizeof *f->window : 0) +
            f->svc->host->loop_count * sizeof *f->shares +
            f->part_count * (sizeof *f->parts + PLACE_BYTES);
 }
@@ -281,11 +282,11 @@ static void visited(struct kvs_task *task)
         (!is_page_full(f) || needs_placing(f))) {
         visit(f, FEED_LOOK);
     } else if (f->phase == FEED_SETTLE && !turns && all_rest(f) && !f->is_woken &&
-               !feed_has_news(f) && !is_over(f)) {
+               !feed_has_news(f) && !feed_is_over(f)) {
         rest(f);
     } else if (somebody_rests(f)) {
         visit(f, FEED_END);
-    } else if (feed_has_news(f) || turns || is_over(f)) {
+    } else if (feed_has_news(f) || turns || feed_is_over(f)) {
         feed_answer(f);
     } else if (!f->has_place && !place_take(f)) {
         feed_finish(f);
@@ -376,8 +377,10 @@ void feed_from_start(struct feed *f)
     if (f->held != NULL) {
         f->held->count = 0;
     }
-    f->has_copied = f->part_count == 0;
-    feed_copies(f, 0);
+    f->has_copied = f->part_count == 0 || f->window != NULL;
+    if (f->window == NULL) {
+        feed_copies(f, 0);
+    }
 }
 
 void feed_reset(struct feed *f)

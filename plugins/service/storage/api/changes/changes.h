@@ -11,6 +11,7 @@
  *   changes_read.c    reads them on the loop of their partition
  *   changes_away.c    reads them on another server if this one has no replica
  *   live.c            turns a change into one of a live query's result
+ *   window.c          reads the result of a live query with a limit
  *   changes_answer.c  writes pages, streams and errors */
 #ifndef STORAGE_CHANGES_H
 #define STORAGE_CHANGES_H
@@ -125,6 +126,24 @@ struct held_ids {
     uint64_t hashes[HELD_COUNT_MAX];
 };
 
+_Static_assert(LIVE_LIMIT_MAX <= HELD_COUNT_MAX, "the ids of a window are always known");
+
+/* U20: what a live query with a limit has in addition. Used only on the loop of the request. */
+struct window {
+    struct feed *feed;
+    uint32_t limit;
+    uint64_t version;          /* a hash of the result that the client has */
+    uint64_t read_at_ms;       /* Unix time of the last reading */
+    uint32_t is_read;          /* the first share has the result, which has not been sent yet */
+    struct kvs_call_arg *args; /* [arg_count + 1]: those of its pages, and then the cursor */
+    uint32_t arg_count;
+    struct kvs_wait pause;
+    /* During a reading. */
+    struct kvs_call call;
+    struct kvs_arena arena;
+    uint64_t examined;
+};
+
 struct feed {
     struct storage *svc;
     struct kvs_request *req;
@@ -143,6 +162,7 @@ struct feed {
     uint32_t is_live;
     struct forms forms;      /* if it is live */
     struct held_ids *held;   /* likewise, on the server that has the client */
+    struct window *window;   /* likewise, if it has a limit; or NULL */
     struct feed_part *parts; /* [part_count], sorted by number */
     uint32_t part_count;
     uint32_t copying; /* index of the partition being copied; part_count: none */
@@ -232,6 +252,8 @@ void feed_from_start(struct feed *f);
 void feed_reset(struct feed *f);
 /* Whether there are changes or a fault to return. */
 int feed_has_news(const struct feed *f);
+/* Whether it may wait no longer. */
+int feed_is_over(const struct feed *f);
 /* The fault to report, enum feed_fault. */
 uint32_t feed_fault(const struct feed *f);
 /* Called on the loop of the request when another server has responded. */
@@ -264,9 +286,19 @@ void live_begin(struct live_judge *j, struct feed_share *sh, struct partition *p
 /* Appends at most one line to the share. Returns an enum feed_fault. */
 uint32_t live_take(struct live_judge *j, const struct log_change *c);
 void live_end(struct live_judge *j);
+/* Updates `held` with a line. Returns whether the client needs that. */
+int live_hold(struct held_ids *held, struct kvs_slice line);
 /* Updates f->held with the new lines of the shares, and drops those that the client would
  * ignore. */
 void live_sift(struct feed *f);
+
+/* window.c */
+
+/* Gives a live query the limit and the order of its request. */
+void window_open(struct feed *f);
+/* Replaces the changes that were collected with the result, and calls feed_answer. If the client
+ * has that result already, it collects further changes instead. */
+void window_read(struct feed *f);
 
 /* changes_away.c */
 
@@ -280,6 +312,8 @@ void feed_encode(const struct feed *f, uint32_t fault, struct kvs_buf *b);
 
 /* changes_answer.c */
 
+/* Removes the first line, and returns it without its line feed. */
+struct kvs_slice feed_line_next(struct kvs_slice *lines);
 /* Turns the request into a stream. Called before feed_begin. */
 void feed_lasts(struct feed *f, uint32_t form);
 /* Sends the page that was collected. It may be empty. */

@@ -148,7 +148,7 @@ void feed_refuse(struct feed *f, uint32_t fault)
 
 /* ---- formats --------------------------------------------------------------------------------- */
 
-static struct kvs_slice line_next(struct kvs_slice *lines)
+struct kvs_slice feed_line_next(struct kvs_slice *lines)
 {
     const char *end = memchr(lines->ptr, '\n', lines->len);
     struct kvs_slice line = {lines->ptr, end == NULL ? lines->len : (size_t)(end - lines->ptr)};
@@ -172,7 +172,7 @@ static void put_traces(const struct feed *f, struct kvs_buf *b)
     uint64_t count = 0;
 
     while (lines.len > 0) {
-        struct kvs_slice line = line_next(&lines);
+        struct kvs_slice line = feed_line_next(&lines);
 
         if (is_trace(line)) {
             kvs_buf_append_str(b, count++ == 0 ? ",\"recent\":" TRACE_LIST_BEGIN : "");
@@ -191,7 +191,7 @@ enum page_part { PART_JSON, PART_VALUES };
 static void put_part(struct kvs_buf *b, struct kvs_slice lines, enum page_part part)
 {
     while (lines.len > 0) {
-        struct kvs_slice value = lean_value_take(&lines), json = line_next(&lines);
+        struct kvs_slice value = lean_value_take(&lines), json = feed_line_next(&lines);
 
         if (is_trace(json)) {
             continue;
@@ -232,7 +232,7 @@ static void put_page(const struct feed *f, struct kvs_buf *b, const char *next)
 static void put_events(const struct feed *f, struct kvs_buf *b, struct kvs_slice lines)
 {
     while (lines.len > 0) {
-        put_line(f, b, line_next(&lines));
+        put_line(f, b, feed_line_next(&lines));
     }
 }
 
@@ -334,6 +334,9 @@ static void give_piece(struct feed *f)
         feed_weigh(&f->shares[i]);
     }
     f->has_copied = f->is_reset = 0;
+    if (f->window != NULL) {
+        f->window->is_read = 0;
+    }
     if (!f->has_begun) {
         f->has_begun = 1;
         req->state = f;
@@ -442,6 +445,8 @@ void feed_answer(struct feed *f)
         feed_reset(f);
     } else if (fault != FEED_OK && !f->is_away) {
         feed_refuse(f, fault);
+    } else if (f->window != NULL && !f->window->is_read && feed_has_news(f)) {
+        window_read(f);
     } else if (f->form != FORM_PAGE) {
         give_piece(f);
     } else {

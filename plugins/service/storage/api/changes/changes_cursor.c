@@ -14,7 +14,8 @@
  * one partition also serves a request for one of its children.
  *
  * The cursor of a live query is secret, because it may have a key that the filter hides. It has the
- * layout of format 5, with the id of its index and its held_ids before the number of partitions. */
+ * layout of format 5, with the id of its index and its held_ids before the number of partitions.
+ * With a limit, the version of the result and the time of its reading follow the held_ids. */
 #include "api/changes/changes.h"
 
 #define FORMAT       4u
@@ -54,7 +55,7 @@ const char *feed_cursor(const struct feed *f, struct kvs_arena *arena)
 {
     int copies = f->copying < f->part_count;
     size_t size = HEAD + (f->part_count + 4u) * 20u + (copies ? f->copied->len : 0) +
-                  (f->is_live ? sizeof *f->held : 0) + TAIL + CURSOR_MAC;
+                  (f->is_live ? sizeof *f->held + 2 * sizeof(uint64_t) : 0) + TAIL + CURSOR_MAC;
     char *bytes = kvs_arena_alloc(arena, size);
     struct kvs_writer w;
 
@@ -68,6 +69,10 @@ const char *feed_cursor(const struct feed *f, struct kvs_arena *arena)
     if (f->is_live) {
         kvs_write_varint(&w, f->scope.secondary_id);
         held_write(&w, f->held);
+    }
+    if (f->window != NULL) {
+        kvs_write_u64(&w, f->window->version);
+        kvs_write_u64(&w, f->window->read_at_ms);
     }
     if (f->is_live || f->partition_count != f->root_count) {
         kvs_write_varint(&w, f->partition_count);
@@ -221,6 +226,10 @@ int feed_cursor_take(struct feed *f, struct kvs_slice text, const char **ret_why
     if (f->is_live) {
         secondary_id = kvs_read_varint(&in);
         held_read(&in, f->held);
+    }
+    if (f->window != NULL) {
+        f->window->version = kvs_read_u64(&in);
+        f->window->read_at_ms = kvs_read_u64(&in);
     }
     count = format == FORMAT ? f->root_count : kvs_read_varint(&in);
     if (query != f->query && !is_query_of_parent(f, query, count)) {

@@ -257,6 +257,12 @@ static const char *live_misfit(const struct kvs_request *req)
     if (req->args[CHANGES_VALUES].u == 0 && kvs_arg_given(req, LIVE_SELECT)) {
         return "select returns a part of each value, so it cannot be combined with values=false";
     }
+    if (kvs_arg_given(req, LIVE_ORDER) && !kvs_arg_given(req, LIVE_LIMIT)) {
+        return "order needs a limit. Without one, sort the items by their `sort`";
+    }
+    if (kvs_arg_given(req, LIVE_LIMIT) && kvs_arg_given(req, CHANGES_PARTITIONS)) {
+        return "a limit applies to the whole table, so it cannot be combined with `partitions`";
+    }
     return NULL;
 }
 
@@ -273,6 +279,10 @@ void items_live(void *self, struct kvs_request *req)
         answer_malformed(s, req, live_misfit(req));
         return;
     }
+    if (kvs_arg_given(req, LIVE_LIMIT) &&
+        answer_below_level(s, req, t, KVS_LEVEL_RULES, "a live query with a limit")) {
+        return;
+    }
     f = feed_new(s, req, t);
     f->is_live = 1;
     f->held = kvs_arena_xcalloc(&req->arena, sizeof *f->held);
@@ -283,6 +293,9 @@ void items_live(void *self, struct kvs_request *req)
     }
     for (uint32_t i = LIVE_INDEX; i <= LIVE_WHERE; i++) {
         f->seed = query_mix(f->seed + 1, kvs_arg(req, i));
+    }
+    if (kvs_arg_given(req, LIVE_LIMIT)) {
+        window_open(f);
     }
     if (!kvs_arg_given(req, LIVE_INDEX)) {
         scope_of_keys(&f->scope, &req->arena, kvs_arg(req, LIVE_PREFIX), kvs_arg(req, LIVE_START),

@@ -14,6 +14,7 @@
 #include <sodium.h>
 
 #include "api/changes/changes.h"
+#include "api/changes/live.h"
 
 /* A batch is judged at once, so this bounds the time for which a filter can hold up the loop. */
 #define COST_MAX (64u << 20)
@@ -64,42 +65,41 @@ static void place_offer(void *place, struct kvs_slice position)
     }
 }
 
-static void put_position(struct kvs_buf *out, const char *name, const struct position *p)
+static void put_position(struct kvs_buf *out, const char *name, struct kvs_slice position)
 {
+    size_t size = 2 * position.len + 1;
     char *hex;
 
     kvs_buf_append_str(out, name);
-    hex = kvs_buf_reserve(out, 2 * p->len + 1);
+    hex = kvs_buf_reserve(out, size);
     if (hex != NULL) {
-        out->len += strlen(sodium_bin2hex(hex, 2 * p->len + 1, (const uint8_t *)p->bytes, p->len));
+        out->len += strlen(sodium_bin2hex(hex, size, (const uint8_t *)position.ptr, position.len));
     }
 }
 
-static void put_id(struct live_judge *j, const struct log_change *c)
+static void put_id(struct kvs_buf *out, const struct storage *s, uint32_t first_id,
+                   struct kvs_slice key, struct kvs_slice partition_key)
 {
-    const struct feed *f = j->share->feed;
     char room[NAME_SIZE_MAX];
 
-    kvs_buf_append_str(&j->share->out, "{\"id\":\"");
-    item_id_put(&j->share->out, f->svc, f->first_id, name_make(c->key, c->partition_key, room));
+    kvs_buf_append_str(out, "{\"id\":\"");
+    item_id_put(out, s, first_id, name_make(key, partition_key, room));
 }
 
-static void put_item(struct live_judge *j, const struct item_view *item, const struct place *at,
-                     struct kvs_slice selected)
+void live_line_put(struct kvs_buf *out, const struct storage *s, const struct live_line *line)
 {
-    struct kvs_buf *out = &j->share->out;
-
-    put_position(out, "\",\"sort\":\"", &at->first);
-    if (at->last.len > 0) {
-        put_position(out, "\",\"sort_desc\":\"", &at->last);
+    put_id(out, s, line->first_id, line->item->key, line->item->partition_key);
+    put_position(out, "\",\"sort\":\"", line->sort);
+    if (line->sort_desc.len > 0) {
+        put_position(out, "\",\"sort_desc\":\"", line->sort_desc);
     }
     kvs_buf_append_str(out, "\",\"item\":");
-    if (selected.ptr != NULL) {
-        render_selected(out, j->p, item, selected);
+    if (line->selected.ptr != NULL) {
+        render_selected(out, line->p, line->item, line->selected);
     } else {
-        render_item(out, j->p, item, (int)j->share->feed->values);
+        render_item(out, line->p, line->item, (int)line->with_value);
     }
-    kvs_buf_append_str(out, "}\n");
+    kvs_buf_append_str(out, "}");
 }
 
 static enum forms_outcome forms_try(struct live_judge *j, struct kvs_arena *arena,
@@ -147,8 +147,10 @@ static enum forms_outcome value_judge(struct live_judge *j, const struct log_cha
     outcome = forms_try(j, &arena, &item, &result);
     if (outcome == FORMS_DONE) {
         item.indexes = partition_change_keys(j->p, c, &arena);
-        put_id(j, c);
-        put_item(j, &item, &at, result.selected);
+        live_line_put(&j->share->out, f->svc,
+                      &(struct live_line){j->p, &item, f->first_id, f->values, result.selected,
+                                          position_slice(&at.first), position_slice(&at.last)});
+        kvs_buf_append_str(&j->share->out, "\n");
     }
     kvs_arena_fini(&arena);
     return outcome;
@@ -166,6 +168,7 @@ static int is_former_head(const struct live_judge *j, const struct log_change *c
 
 uint32_t live_take(struct live_judge *j, const struct log_change *c)
 {
+    const struct feed *f = j->share->feed;
     enum forms_outcome outcome = FORMS_UNMATCHED;
 
     if (c->kind == CHANGE_TOUCH) {
@@ -179,7 +182,7 @@ uint32_t live_take(struct live_judge *j, const struct log_change *c)
         outcome = value_judge(j, c);
     }
     if (outcome == FORMS_UNMATCHED && c->kind != CHANGE_COPY) {
-        put_id(j, c);
+        put_id(&j->share->out, f->svc, f->first_id, c->key, c->partition_key);
         kvs_buf_append_str(&j->share->out, "\"}\n");
     }
     if (outcome == FORMS_TOO_COSTLY) { /* the present items may be cheaper than their changes */
@@ -202,8 +205,7 @@ void live_end(struct live_judge *j)
 
 /* ---- the ids that the client holds ----------------------------------------------------------- */
 
-/* Returns whether the client needs this line. */
-static int line_sift(struct held_ids *held, struct kvs_slice line)
+int live_hold(struct held_ids *held, struct kvs_slice line)
 {
     const char *id = line.ptr + strlen("{\"id\":\""), *end = line.ptr + line.len;
     const char *quote = id < end ? memchr(id, '"', (size_t)(end - id)) : NULL;
@@ -238,7 +240,7 @@ void live_sift(struct feed *f)
                               (end = memchr(sh->out.ptr + at, '\n', sh->out.len - at)) != NULL;) {
             size_t len = (size_t)(end - sh->out.ptr) + 1 - at;
 
-            if (line_sift(f->held, kvs_slice(sh->out.ptr + at, len))) {
+            if (live_hold(f->held, kvs_slice(sh->out.ptr + at, len))) {
                 memmove(sh->out.ptr + sh->sifted, sh->out.ptr + at, len);
                 sh->sifted += len;
             }

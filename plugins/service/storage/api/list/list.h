@@ -23,6 +23,7 @@
 #ifndef STORAGE_LIST_H
 #define STORAGE_LIST_H
 
+#include "api/changes/live.h"
 #include "api/scope.h"
 #include "json/stats.h"
 
@@ -43,6 +44,7 @@ struct query {
     uint64_t naming;
     uint32_t table_id, first_id, with_value, read, ndjson, single, partition;
     uint32_t is_lean; /* its rows may have their values in front; see lean.h */
+    uint32_t is_live; /* U20: its rows are the lines of a live query */
     uint32_t counts;  /* J7: it returns the number of the matches instead of them */
     uint64_t now_ms, hash;
     struct amount page; /* the limits of a page */

@@ -29,6 +29,7 @@
 #define ANSWER_SIZE   8u
 #define ROW_SIZE_MIN  13u
 #define LEAN_ARG      "lean"
+#define LIVE_ARG      "live"
 
 /* ---- asking another server ------------------------------------------------------------------- */
 
@@ -175,12 +176,12 @@ void share_ask(struct share *sh)
     }
     naming_tell(l->q.naming, &a->naming);
     sh->args[0] = a->naming.arg;
-    sh->args[1] = (struct kvs_call_arg){LEAN_ARG, kvs_slice_str("true")};
+    sh->args[1] = (struct kvs_call_arg){l->q.is_live ? LIVE_ARG : LEAN_ARG, kvs_slice_str("true")};
     a->answered = on_answer;
     a->call = (struct kvs_call){.peer = sh->peer,
                                 .method = "items.share",
                                 .args = sh->args,
-                                .arg_count = l->q.is_lean ? 2 : 1,
+                                .arg_count = l->q.is_lean || l->q.is_live ? 2 : 1,
                                 .body = kvs_buf_slice(&sh->asked),
                                 .content_type = "application/octet-stream"};
     gather_away(l->svc, a);
@@ -326,6 +327,7 @@ void items_share(void *self, struct kvs_request *req)
         return;
     }
     q.is_lean = req->param != NULL && req->param(req, LEAN_ARG, 0).ptr != NULL;
+    q.is_live = req->param != NULL && req->param(req, LIVE_ARG, 0).ptr != NULL;
     l = list_new(s, req, t, &q);
     if (l == NULL) {
         return;

@@ -212,7 +212,8 @@ static void take_page_and_begin(struct asking *a)
     q->table_id = a->t->id;
     q->read = versions_read(a->req, a->first + PAGE_READ);
     q->is_from_any = page_arg(a, PAGE_READ)->u == READ_ANY;
-    q->ndjson = accepted_form(page_arg(a, PAGE_ACCEPT)->text) == ACCEPTS_NDJSON;
+    q->is_live = (uint32_t)kvs_slice_eq_str(page_arg(a, PAGE_ACCEPT)->text, MEDIA_LIVE_LINES);
+    q->ndjson = q->is_live || accepted_form(page_arg(a, PAGE_ACCEPT)->text) == ACCEPTS_NDJSON;
     q->is_lean = accepted_form(page_arg(a, PAGE_ACCEPT)->text) == ACCEPTS_LEAN;
     q->now_ms = kvs_now_ms(a->s->host);
     if (!take_partition(a) || !take_forms(a)) {

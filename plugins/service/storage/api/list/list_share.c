@@ -32,7 +32,7 @@ static struct kvs_slice position_of(const struct source *s)
 
 /* Appends the JSON of a row, if it needs any. */
 static void item_judge(struct share *sh, struct parsed_forms *forms,
-                       const struct partition_cursor *c, struct row *row)
+                       const struct partition_cursor *c, struct kvs_slice position, struct row *row)
 {
     const struct query *q = &sh->list->q;
     struct item_view item = c->item;
@@ -52,6 +52,10 @@ static void item_judge(struct share *sh, struct parsed_forms *forms,
     sh->no_memory |= outcome == FORMS_NO_MEMORY;
     if (row->kind == ROW_MATCH && q->counts) {
         kvs_buf_append(&sh->json, result.selected.ptr, result.selected.len);
+    } else if (row->kind == ROW_MATCH && q->is_live) {
+        live_line_put(&sh->json, sh->list->svc,
+                      &(struct live_line){
+                          c->p, &item, q->first_id, q->with_value, result.selected, position, {0}});
     } else if (row->kind == ROW_MATCH && q->is_lean) {
         render_lean_item(&sh->json, c->p, &item, result.selected, (int)q->with_value);
     } else if (row->kind == ROW_MATCH && result.selected.ptr != NULL) {
@@ -79,7 +83,7 @@ static uint64_t row_add(struct share *sh, struct parsed_forms *forms,
                       .kind = ROW_MISS};
 
     if (!is_foreign(&sh->list->q, c)) {
-        item_judge(sh, forms, c, &row);
+        item_judge(sh, forms, c, position, &row);
     }
     row.json_len = (uint32_t)sh->json.len - row.json_at;
     kvs_buf_append(&sh->positions, position.ptr, position.len);
