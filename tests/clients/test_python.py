@@ -601,10 +601,12 @@ class Transactions(unittest.TestCase):
         self.assertEqual(self.client.transaction(work), [1])
 
     def test_a_function_that_always_meets_new_conflicts_ends(self):
+        other = self.enterContext(kvs.connect(URL))
+
         def work(tx):
             key = os.urandom(8).hex()
             tx.get(self.table, key)
-            self.table.put(key, 1)
+            other.table(self.table.name).put(key, 1)
             tx.put(self.table, key, 2)
 
         with self.assertRaises((kvs.Conflict, kvs.Unavailable, kvs.OutcomeUnknown)):
@@ -671,7 +673,8 @@ class Transactions(unittest.TestCase):
                 if len(runs) == 2:
                     is_reserved.set()
                     await asyncio.Event().wait()
-                await table.put("a", 1)
+                with kvs.connect(URL) as other:
+                    other.table("ledger").within(self.id()).put("a", 1)
                 tx.put(table, "a", 2)
 
             call = asyncio.ensure_future(client.transaction(work))

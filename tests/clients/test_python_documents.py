@@ -44,6 +44,108 @@ class WithTable(unittest.TestCase):
         return item.value
 
 
+class Rules(WithTable):
+    def test_queries_of_a_function_equal_those_of_its_table(self) -> None:
+        table = self.table
+        for n in range(9):
+            table.put(b"\xff%d" % n, {"state": "abc"[n % 3], "n": n}, partition_key="p")
+        asked: Any = dict(any_of=["a", b"b"], start=1, where="@.n != 4")
+
+        def read(tx: kvs.Transaction) -> Any:
+            return (
+                [item.value for item in tx.query(table, "inbox", **asked)],
+                [i.key for i in tx.list(table.within("p"), b"\xff", values=False)],
+                tx.list(table, descending=True, limit=1, select="$.n")[0].value,
+                tx.count(table, "inbox", eq=("c", 2)),
+                tx.stats(table, of="$.n", group_by="$.state"),
+                tx.stats(table, prefix="none", of="$.n"),
+            )
+
+        expected = (
+            [item.value for item in table.query("inbox", **asked)],
+            [item.key for item in table.list()],
+            {"n": 8},
+            1,
+            table.stats(of="$.n", group_by="$.state"),
+            kvs.Stats(),
+        )
+        self.assertEqual(self.client.transaction(read), expected)
+
+    def test_only_the_function_itself_must_not_bypass_its_transaction(self) -> None:
+        async def main() -> None:
+            async with kvs.asyncio.connect(URL) as client:
+                table = client.table(self.table.name)
+                has_begun, may_end = asyncio.Event(), asyncio.Event()
+
+                async def count_later() -> int:
+                    await call
+                    return await table.count()
+
+                async def work(tx: Any) -> Any:
+                    for bypass in table.count(), table.batch().put("b", 1).run():
+                        with self.assertRaisesRegex(kvs.InvalidRequest, "bypass"):
+                            await asyncio.ensure_future(bypass)
+                    has_begun.set()
+                    await may_end.wait()
+                    return [asyncio.ensure_future(count_later())]
+
+                call = asyncio.ensure_future(client.transaction(work))
+                await has_begun.wait()
+                await table.put("a", 1)
+                may_end.set()
+                self.assertEqual(await (await call)[0], 1)
+
+        asyncio.run(main())
+
+    def test_a_check_and_a_unique_index_refuse_writes(self) -> None:
+        name, runs = next(NAMES), []
+        self.client.create_table(
+            name, indexes={"n": "$.n:number"}, unique={"n": "table"}, check="@.n > 0"
+        )
+        self.addCleanup(self.client.delete_table, name)
+        table = self.client.table(name)
+        table.put("a", {"n": 1})
+
+        def take(tx: kvs.Transaction, n: int) -> None:
+            runs.append(tx.get(table, "b"))
+            tx.put(table, "b", {"n": n})
+
+        with self.assertRaises(kvs.Duplicate) as caught:
+            self.client.transaction(lambda tx: take(tx, 1))
+        with self.assertRaises(kvs.CheckFailed):
+            self.client.transaction(lambda tx: take(tx, 0))
+        self.assertEqual((caught.exception.index, len(runs)), ("n", 2))
+        with self.assertRaises(kvs.Conflict) as refused:
+            self.client.change_table(name, check="@.n > 1")
+        self.assertEqual(refused.exception.code, "index_refused")
+        changed = self.client.change_table(name, check="@.n < 2")
+        self.assertEqual(changed["check"], "@.n < 2")
+        self.assertFalse(self.client.change_table(name, check=None).get("check"))
+
+    def test_a_change_has_the_previous_value(self) -> None:
+        name = next(NAMES)
+        self.client.create_table(name, keep_previous=True)
+        self.addCleanup(self.client.delete_table, name)
+        table = self.client.table(name)
+        watch = table.watch()
+        table.put("a", {"n": 1}, partition_key="p")
+        table.delete("a", partition_key="p")
+        put, delete = next(watch), next(watch)
+        self.assertEqual((put.previous, delete.value), (None, None))
+        old: Any = delete.previous
+        self.assertEqual((old.key, old.partition_key, old.value), ("a", "p", {"n": 1}))
+
+    def test_a_live_query_with_a_limit_fills_its_gaps(self) -> None:
+        for n in range(4):
+            self.table.put(f"k{n}", {"state": "a", "n": n})
+        live = self.table.live("inbox", eq="a", descending=True, limit=2)
+        self.assertEqual([item.key for item in next(live).items], ["k3", "k2"])
+        self.table.delete("k3")
+        now = next(live)
+        self.assertEqual([item.key for item in now.items], ["k2", "k1"])
+        self.assertEqual(sorted(c.kind for c in now.changes), ["enter", "leave"])
+
+
 class Patches(WithTable):
     def test_operators_and_plain_members_take_effect_together(self) -> None:
         patch = {

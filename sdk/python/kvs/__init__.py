@@ -43,8 +43,10 @@ from ._errors import (
     AccessDenied,
     BatchFailed,
     ChangesGone,
+    CheckFailed,
     ConditionFailed,
     Conflict,
+    Duplicate,
     Error,
     InvalidRequest,
     LockLost,
@@ -97,9 +99,11 @@ __all__ = [
     "BatchFailed",
     "Change",
     "ChangesGone",
+    "CheckFailed",
     "Client",
     "ConditionFailed",
     "Conflict",
+    "Duplicate",
     "Error",
     "InvalidRequest",
     "Item",
@@ -178,6 +182,14 @@ def _passing(
     return call
 
 
+def _reading(
+    method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Transaction, P], T]:
+    """For a method of the Transaction of kvs.asyncio that leaves the waiting to
+    `_call`, which blocks here."""
+    return method  # type: ignore[return-value]
+
+
 def _returning(kind: Callable[[Any], T], function: Callable[P, Any]) -> Callable[P, T]:
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> T:
@@ -205,6 +217,7 @@ class Client:
     close = _blocking(_aio.Client.close)
     tables = _blocking(_aio.Client.tables)
     create_table = _blocking(_aio.Client.create_table)  # type: ignore[arg-type]
+    change_table = _blocking(_aio.Client.change_table)  # type: ignore[arg-type]
     delete_table = _blocking(_aio.Client.delete_table)
     request = _blocking(_aio.Client.request)
     read = _blocking(_aio.Client.read)
@@ -388,3 +401,8 @@ class Transaction(_transaction.BaseTransaction):
         return self._call(lambda: self._update(table, key, change, options))
 
     update.__doc__ = _aio.Transaction.update.__doc__
+
+    list = _reading(_aio.Transaction.list)
+    query = _reading(_aio.Transaction.query)
+    count = _reading(_aio.Transaction.count)
+    stats = _reading(_aio.Transaction.stats)

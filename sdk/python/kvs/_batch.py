@@ -22,7 +22,7 @@ from typing import (
     TypeVar,
 )
 
-from . import _errors
+from . import _bypass, _errors
 from ._errors import Error
 from ._map import TableLayout
 from ._operation import Operation
@@ -217,6 +217,7 @@ class Batch(Generic[V]):
         idempotency_key of your own."""
         if idempotency_key is not None and not idempotency_key:
             raise _errors.InvalidRequest("the idempotency_key is empty")
+        _bypass.refuse(self.table.calls.settings, f"batch in {self.table.name}")
         if not self.operations:
             return []
         run = _BatchRun(self.table, self._atomic, idempotency_key)

@@ -27,7 +27,7 @@ from ._patches import Patch
 from ._reply import Reply
 from ._request import Request
 from ._response import Row, parse_results
-from ._values import Duration, Item, Key
+from ._values import Duration, Item, Key, exact_json
 
 if TYPE_CHECKING:
     from . import Table as BlockingTable
@@ -56,7 +56,13 @@ class Step(NamedTuple):
         return cls(batch.table, batch.operations[0])
 
     @property
+    def is_query(self) -> bool:
+        return self.operation.kind == "query"
+
+    @property
     def name(self) -> Name:
+        if self.is_query:  # no item has an empty partition key
+            return self.table.name, b"", self.operation.key
         return self.table.name, self.operation.routing_key, self.operation.key
 
     def __str__(self) -> str:
@@ -64,9 +70,8 @@ class Step(NamedTuple):
 
     def with_kind(self, kind: str, **members: Any) -> Step:
         """Returns another operation on the same item."""
-        key, partition_key = self.operation.key, self.operation.partition_key
         members["table"] = self.table.name
-        return Step(self.table, Operation(kind, key, partition_key, **members))
+        return Step(self.table, self.operation.with_kind(kind, **members))
 
 
 def batch_in(table: AnyTable) -> Batch[Any]:
@@ -296,7 +301,8 @@ class Commit:
             raise
 
     def _request(self) -> Request:
-        first = self.steps[0]
+        first = next((s for s in self.steps if not s.is_query), self.steps[0])
+        operation = first.operation
         write = next((s for s in self.steps if not s.operation.only_reads), None)
         parameters = {
             "reservation": self.reservation,
@@ -308,7 +314,9 @@ class Commit:
         request = Request(
             "POST",
             f"{path}?{query}" if query else path,
-            routing_key=first.operation.routing_key,
+            routing_key=operation.partition_key
+            if first.is_query
+            else operation.routing_key,
             body=b"".join(step.operation.line for step in self.steps),
             content_type="application/x-ndjson",
             keyed=bool(write),
@@ -330,6 +338,9 @@ class Commit:
 
     def _parse(self, reply: Reply) -> None:
         self.rows = parse_results(reply, len(self.steps))
+        for at, row in enumerate(self.rows):
+            if "groups" in row:  # sums keep their digits
+                row.update(exact_json(reply.body.splitlines()[at]))
         reply.value = [_result(s, row, reply) for s, row in zip(self.steps, self.rows)]
 
 

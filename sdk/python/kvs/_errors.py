@@ -20,6 +20,7 @@ class Error(Exception):
     version          if a condition failed: the item's current version
     reason           if a condition failed: "missing", "exists", "version" or "where"
     operation        of a transaction: the operation that failed, counted from 0
+    index            of a Duplicate: the name of the unique index
     endpoint         the server that was asked last
     request_id       identifies the request in the server's log
     idempotency_key  pass it to the same write to repeat it safely
@@ -32,6 +33,7 @@ class Error(Exception):
     version: Optional[str] = None
     reason: Optional[str] = None
     operation: Optional[int] = None
+    index: Optional[str] = None
     endpoint: str = ""
     request_id: str = ""
     idempotency_key: Optional[str] = None
@@ -81,6 +83,14 @@ class Conflict(Error):
 
 class PatchFailed(Conflict):
     """The patch does not fit the value, or that is not JSON. Nothing was changed."""
+
+
+class Duplicate(Conflict):
+    """Another item has the same value in the unique index that `index` names."""
+
+
+class CheckFailed(Conflict):
+    """The new value does not pass the check of its table. Nothing was changed."""
 
 
 class TooLarge(Error):

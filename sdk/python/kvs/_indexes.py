@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Defines, adds and drops secondary indexes."""
+"""Defines, adds and drops secondary indexes, and waits for new rules of a table."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import contextlib
 import json
 import re
 import time
-from typing import TYPE_CHECKING, Any, Callable, Dict, Optional
+from typing import TYPE_CHECKING, Any, Callable, Dict, List, Mapping, Optional
 from urllib.parse import quote
 
 from . import _errors
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from .asyncio import Table
 
 Index = Dict[str, Any]
+Settings = Dict[str, Any]
 
 FIRST_PAUSE = 0.02  # seconds between the checks of a new index; doubles each time
 PAUSE_MAX = 1.0
@@ -27,7 +28,7 @@ PAUSE_MAX = 1.0
 _PATHS_AND_TYPES = re.compile(r"(\$.*):([\w, ]*)", re.DOTALL)
 
 
-def define(name: str, definition: str) -> Index:
+def define(name: str, definition: str, unique: Optional[str] = None) -> Index:
     """Converts "PATH:TYPE" to an index of the API."""
     if definition.startswith("$"):
         match = _PATHS_AND_TYPES.fullmatch(definition)
@@ -35,8 +36,14 @@ def define(name: str, definition: str) -> Index:
     else:
         path, _, types = definition.partition(":")
         types = types or "string"
-    index = {"name": name, "type": types, "path": path}
+    index = {"name": name, "type": types, "path": path, "unique": unique}
     return {member: text for member, text in index.items() if text or member == "name"}
+
+
+def define_all(indexes: Mapping[str, str], unique: Mapping[str, str]) -> List[Index]:
+    for name in unique.keys() - indexes.keys():
+        raise _errors.InvalidRequest(f"unique names {name!r}, which is not in indexes")
+    return [define(name, text, unique.get(name)) for name, text in indexes.items()]
 
 
 def items_path(index: str) -> str:
@@ -48,6 +55,8 @@ def items_path(index: str) -> str:
 async def add(table: Table[Any], index: Index) -> None:
     def is_same(found: Optional[Index]) -> bool:
         if found is None or (found.get("path") or None) != index.get("path"):
+            return False
+        if found.get("unique") != index.get("unique"):
             return False
         if "type" in index:
             return bool(found["type"] == index["type"])
@@ -78,6 +87,37 @@ async def wait_until_built(table: Table[Any], name: str) -> None:
         pause = min(PAUSE_MAX, pause * 2)
 
 
+async def wait_until_checked(
+    table: Table[Any],
+    has_rule: Callable[[Settings], bool],
+    former: Optional[Settings] = None,
+) -> Settings:
+    """Returns the settings once the stored items have been examined for a new rule, or
+    raises the reason why it was refused. A server may still describe the table as it
+    was before the rule, so a refusal that `former` has already counts only after a
+    while.
+    """
+    known_by = table._deadline()
+    pause = FIRST_PAUSE
+    while True:
+        read = Request("GET", table_path(table.name), parse=_parse_settings)
+        settings: Settings = (
+            await table.calls.current().call(read, table.timeout)
+        ).value
+        refusals = settings.get("refused_indexes")
+        if "unchecked_from" not in settings:
+            if has_rule(settings):
+                return settings
+            is_new = former is None or refusals != former.get("refused_indexes")
+            if is_new or time.monotonic() >= known_by:
+                reason = refusals[-1]["reason"] if refusals else "the rule was removed"
+                raise _errors.Conflict(
+                    f"table {table.name}: {reason}", code="index_refused", status=409
+                )
+        await table.calls.current().pool.sleep(pause)
+        pause = min(PAUSE_MAX, pause * 2)
+
+
 async def _change(
     table: Table[Any],
     change: Dict[str, Any],
@@ -101,6 +141,10 @@ async def _change(
                 if is_done(reply.value.get(name)):
                     return
         raise
+
+
+def _parse_settings(reply: Reply) -> None:
+    reply.value = dict(json.loads(reply.body))
 
 
 def _parse_indexes(reply: Reply) -> None:

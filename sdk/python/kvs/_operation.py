@@ -68,7 +68,11 @@ class Operation:
 
     @property
     def only_reads(self) -> bool:
-        return self.kind in ("get", "check")
+        return self.kind in ("get", "check", "query")
+
+    def with_kind(self, kind: str, **members: Any) -> Operation:
+        """Returns another operation on the same item."""
+        return Operation(kind, self.key, self.partition_key, **members)
 
     @property
     def needs_batch(self) -> bool:

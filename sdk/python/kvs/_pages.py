@@ -12,6 +12,7 @@ from typing import (
     Generic,
     Iterable,
     List,
+    NamedTuple,
     Optional,
     Tuple,
 )
@@ -45,6 +46,17 @@ class Page(Generic[V]):
     items: List[Item[V]]
     next: Optional[str]
     previous: Optional[str] = None
+
+
+class Selection(NamedTuple):
+    """The arguments that select the items of a list or query."""
+
+    eq: Any
+    any_of: Optional[Iterable[Any]]
+    prefix: Optional[Key]
+    start: Any
+    end: Any
+    partition_key: Optional[Key]
 
 
 class PageReader:
@@ -162,6 +174,12 @@ def form_of(
     }
 
 
+def check_limit(limit: int) -> int:
+    if not isinstance(limit, int) or limit < 1:
+        raise _errors.InvalidRequest(f"the limit must be at least 1, not {limit!r}")
+    return limit
+
+
 async def page(
     table: Table[Any],
     rest: str,
@@ -170,8 +188,7 @@ async def page(
     before: Optional[str],
     limit: int,
 ) -> Page[Any]:
-    if not isinstance(limit, int) or limit < 1:
-        raise _errors.InvalidRequest(f"the limit must be at least 1, not {limit!r}")
+    check_limit(limit)
     if cursor and before:
         raise _errors.InvalidRequest("give either cursor or before, not both")
     reader = PageReader(
@@ -194,17 +211,25 @@ async def count(table: Table[Any], rest: str, given: Dict[str, Any]) -> int:
     return total
 
 
-async def stats(table: Table[Any], rest: str, given: Dict[str, Any]) -> Any:
-    if given["stats"] is None and given["group_by"] is None:
+def stats_form_of(
+    where: Optional[str], of: Optional[str], group_by: Optional[str]
+) -> Dict[str, Any]:
+    """Returns the parameters that filter and describe the items of a range."""
+    if of is None and group_by is None:
         raise _errors.InvalidRequest("stats needs `of` or `group_by`; or use count")
+    return {
+        "where": check_text("where", where),
+        "stats": check_text("of", of),
+        "group_by": check_text("group_by", group_by),
+    }
+
+
+async def stats(table: Table[Any], rest: str, given: Dict[str, Any]) -> Any:
     reader = PageReader(table, rest, parameters_of(given))
     totals: Dict[Any, Stats] = {}
     kinds: Dict[Any, Any] = {}
     while reader.has_more:
-        groups = (await reader.count()).get("groups", [])
-        if any(len(group["stats"]) > 1 for group in groups):
-            raise _errors.InvalidRequest("`of` must be a single path")
-        add_groups(totals, kinds, groups)
+        add_groups(totals, kinds, (await reader.count()).get("groups", []))
     return totals.get((), Stats()) if given["group_by"] is None else totals
 
 

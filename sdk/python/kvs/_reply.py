@@ -15,6 +15,11 @@ RETRY_AFTER_MS_MAX = 3_600_000
 _TRANSIENT = (0, 421, 429, 502, 503, 504)
 # A server would not return these if it had applied an earlier attempt.
 _CONCLUSIVE = (400, 404, 409, 412, 422)
+_CLASSES_OF_CODES: Dict[str, Type[Error]] = {
+    "check_failed": _errors.CheckFailed,
+    "duplicate": _errors.Duplicate,
+    "patch_failed": _errors.PatchFailed,
+}
 _ADVICE = {
     "table_not_found": ". Create it with client.create_table",
     "unauthenticated": ". Pass token= to connect",
@@ -148,8 +153,7 @@ class Reply:
     def error(self, what: str, outcome: Optional[str], key: Optional[str]) -> Error:
         """Returns the exception to raise if there are no more attempts."""
         kind = self.fatal or _errors.of_status(self.status)
-        if self.code == "patch_failed":
-            kind = _errors.PatchFailed
+        kind = _CLASSES_OF_CODES.get(self.code, kind)
         advice = _ADVICE.get(self.code, "")
         if outcome == UNKNOWN:
             kind = _errors.OutcomeUnknown
@@ -169,6 +173,7 @@ class Reply:
             idempotency_key=key,
             version=self.version or self.problem.get("version"),
             operation=self.problem.get("operation"),
+            index=self.problem.get("index"),
             reason=self.problem.get("reason"),
             request_id=self.headers.get("kvs-request-id", ""),
         )

@@ -10,6 +10,7 @@ import time
 from dataclasses import dataclass
 from typing import Optional, Sequence, Tuple, Type
 
+from . import _bypass
 from ._discovery import PARSE_ERRORS, MapLoader
 from ._errors import APPLIED
 from ._keys import KeyGenerator
@@ -83,6 +84,8 @@ class Session:
     ) -> Reply:
         """Returns a successful response, or raises Error. `deadline` is for requests of
         a call that has already used a part of its timeout."""
+        if request.table is not None and not request.has_slot:
+            _bypass.refuse(self._settings, request)
         wait_until = time.monotonic() + request.wait
         deadline = deadline or wait_until + timeout + request.queues_for
         try_timeout = self._try_timeout(timeout) + request.queues_for

@@ -62,6 +62,8 @@ def add_groups(
 ) -> None:
     """`kinds` notes which values of each group are booleans."""
     for group in groups:
+        if len(group["stats"]) > 1:
+            raise InvalidRequest("`of` must be a single path")
         by = group["by"][0] if len(group["by"]) == 1 else tuple(group["by"])
         kind = [isinstance(value, bool) for value in group["by"]]
         if kinds.setdefault(by, kind) != kind:

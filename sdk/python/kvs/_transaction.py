@@ -24,12 +24,15 @@ from typing import (
     TypeVar,
 )
 
-from . import _errors
+from . import _bypass, _errors, _pages, _query
 from ._batch import Batch
 from ._commit import RESERVE_SECONDS, Commit, Name, Step, Writes, batch_in, gets_of
 from ._errors import Error
+from ._filters import check_text
+from ._pages import ANY, Selection
 from ._reply import REPEAT_ADVICE
 from ._response import Row
+from ._stats import Stats, add_groups
 from ._update import Update, UpdateOptions
 from ._values import Duration, Item, Key
 
@@ -41,13 +44,16 @@ T = TypeVar("T")
 F = TypeVar("F", bound="BaseTransaction")
 
 CHECKED_ITEMS_MAX = 15  # up to this many known items, a read simply checks them all
+# If reading ahead gets one of these, the function may no longer need the cause.
+OBSOLETE_STATUSES = (400, 404, 409, 413)
 HELD_PAUSE_SECONDS = 0.02  # in case a server refuses to let a function wait
 
 
 class Run:
     """One run of a function.
 
-    named          a get for each item that this run or an earlier one has used
+    named          a get for each item that this run or an earlier one has used, and
+                   each such query. Here, the result of a query counts as an item
     writes         its writes and checks, in order
     has_conflict   an item that it needs has changed or is held, so it must run again
     may_reserve    the client has the right to reserve items, as far as it knows
@@ -65,7 +71,7 @@ class Run:
         self._last_changes: Dict[Name, Step] = {}
         self._last_touches: Dict[Name, Step] = {}  # those after the last change
         # These items are of one moment. The function has seen those in `_used`.
-        self._known: Dict[Name, Tuple[Step, Optional[Item[Any]]]] = {}
+        self._known: Dict[Name, Tuple[Step, Any]] = {}
         self._used: Dict[Name, None] = {}
         self._logs: Dict[str, int] = {}  # how far they were committed at that moment
         self._reservation = secrets.token_hex(12)
@@ -77,7 +83,8 @@ class Run:
         """Calls the function, and commits unless there is a conflict."""
         await self._read_ahead(earlier)
         try:
-            result = await function(self)
+            with _bypass.guard(self._calls.settings):
+                result = await function(self)
         finally:
             self._is_over = True
         if self._running:
@@ -123,7 +130,7 @@ class Run:
         try:
             results = await read.send()
         except Error as error:
-            if error.status not in (403, 404, 413) and error.code != "held":
+            if error.status not in (403, *OBSOLETE_STATUSES) and error.code != "held":
                 raise
             self._reserved = {}
             return await self._do_without_reservation(gets, error)
@@ -133,8 +140,8 @@ class Run:
                 self._known[get.name] = get, result
 
     async def _do_without_reservation(self, gets: List[Step], refusal: Error) -> None:
-        if refusal.status in (404, 413):
-            return  # the function may no longer need all of them
+        if refusal.status in OBSOLETE_STATUSES:
+            return
         if not self.may_reserve:
             raise refusal
         if refusal.status == 403:
@@ -159,6 +166,21 @@ class Run:
             item and Item(item._row, get.table._model) for get, item in zip(gets, items)
         ]
 
+    async def query(self, query: Step) -> Row:
+        table = query.table.name
+        if any(
+            w.table.name == table and not w.operation.only_reads for w in self.writes
+        ):
+            raise _errors.InvalidRequest(
+                "transaction: a query would not see the function's own writes to "
+                f"{table}. Query the table before you write to it"
+            )
+        self.note(query)
+        await self._fetch([] if query.name in self._known else [query])
+        self._used[query.name] = None
+        result: _query.Result = self._known[query.name][1]
+        return result.page
+
     async def _fetch(self, gets: List[Step]) -> None:
         if not gets:
             return
@@ -168,7 +190,7 @@ class Run:
 
     async def _read_unchanged(self, gets: List[Step]) -> List[Optional[Item[Any]]]:
         """Returns the items if all of them were the same at the moment of this run."""
-        if not self._logs:
+        if not self._logs or gets[0].is_query:
             return []
         read = self._request(gets, positions="items")
         items = await read.read()
@@ -181,7 +203,9 @@ class Run:
     async def _read_checking(self, gets: List[Step]) -> List[Optional[Item[Any]]]:
         """Moves the moment of this run to the present, unless there is a conflict."""
         checks = self._checks(self._known)
-        positions = "logs" if len(checks) > CHECKED_ITEMS_MAX else None
+        # A query has no position in a log, so each later read must check it.
+        has_query = any(step.is_query for step in checks + gets)
+        positions = None if has_query or len(checks) <= CHECKED_ITEMS_MAX else "logs"
         read = self._request(checks + gets, positions=positions)
         try:
             results = await read.read()
@@ -281,6 +305,7 @@ def _item_after(write: Step) -> Optional[Item[Any]]:
 async def run_function(
     calls: Sessions, timeout: float, function: Callable[[Run], Awaitable[T]]
 ) -> T:
+    _bypass.refuse(calls.settings, "transaction")
     pool = calls.current().pool
     if not await pool.acquire(None, time.monotonic() + timeout):
         raise _errors.Unavailable(
@@ -338,6 +363,42 @@ class BaseTransaction(Writes):
     ) -> Optional[Item[Any]]:
         get = Step.of(batch_in(table).get(key, partition_key=partition_key))
         return (await self._run.get([get]))[0]
+
+    async def _items(
+        self,
+        table: AnyTable,
+        index: Optional[str],
+        selection: Selection,
+        form: Dict[str, Any],
+        limit: Optional[int],
+    ) -> List[Item[Any]]:
+        form["limit"] = None if limit is None else _pages.check_limit(limit)
+        query = _query.step_of(table, index, selection, form)
+        model = query.table._model if form["select"] is None else None
+        return [Item(row, model) for row in (await self._run.query(query))["items"]]
+
+    async def _count(
+        self,
+        table: AnyTable,
+        index: Optional[str],
+        selection: Selection,
+        where: Optional[str],
+    ) -> int:
+        form = {"count": True, "where": check_text("where", where)}
+        page = await self._run.query(_query.step_of(table, index, selection, form))
+        return int(page["count"])
+
+    async def _stats(
+        self,
+        table: AnyTable,
+        index: Optional[str],
+        selection: Selection,
+        form: Dict[str, Any],
+    ) -> Any:
+        query = _query.step_of(table, index, selection, {"count": True, **form})
+        totals: Dict[Any, Stats] = {}
+        add_groups(totals, {}, (await self._run.query(query))["groups"])
+        return totals.get((), Stats()) if form["group_by"] is None else totals
 
     async def _update(
         self,
@@ -409,3 +470,87 @@ class Transaction(BaseTransaction):
         that Table.update keeps, such as members that the type does not declare."""
         options = UpdateOptions(ttl, indexes, content_type, partition_key, as_put)
         return self._call(lambda: self._update(table, key, change, options))
+
+    def list(
+        self,
+        table: AnyTable,
+        prefix: Optional[Key] = None,
+        *,
+        start: Optional[Key] = None,
+        end: Optional[Key] = None,
+        descending: bool = False,
+        where: Optional[str] = None,
+        select: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        values: bool = True,
+        limit: Optional[int] = None,
+    ) -> Coroutine[Any, Any, List[Item[Any]]]:
+        """Returns the items of Table.list, as `query` does."""
+        selection = Selection(ANY, None, prefix, start, end, partition_key)
+        form = _pages.form_of(descending, where, select, values)
+        return self._call(lambda: self._items(table, None, selection, form, limit))
+
+    def query(
+        self,
+        table: AnyTable,
+        index: str,
+        *,
+        eq: Any = ANY,
+        any_of: Optional[Iterable[Any]] = None,
+        start: Any = None,
+        end: Any = None,
+        prefix: Optional[Key] = None,
+        descending: bool = False,
+        where: Optional[str] = None,
+        select: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        values: bool = True,
+        limit: Optional[int] = None,
+    ) -> Coroutine[Any, Any, List[Item[Any]]]:
+        """Returns the items of Table.query, or the first `limit` of them. They are of
+        the same moment as the gets, and the function commits only if the result is
+        still the same. It is refused after the function's own write to that table.
+        Raises TooLarge beyond 1,000 items or 10,000 examined entries."""
+        selection = Selection(eq, any_of, prefix, start, end, partition_key)
+        form = _pages.form_of(descending, where, select, values)
+        return self._call(
+            lambda: self._items(table, index or "", selection, form, limit)
+        )
+
+    def count(
+        self,
+        table: AnyTable,
+        index: Optional[str] = None,
+        *,
+        eq: Any = ANY,
+        any_of: Optional[Iterable[Any]] = None,
+        start: Any = None,
+        end: Any = None,
+        prefix: Optional[Key] = None,
+        where: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+    ) -> Coroutine[Any, Any, int]:
+        """Counts the items of a `query`, or without an index, of a `list`. The function
+        commits only if their number is still the same."""
+        selection = Selection(eq, any_of, prefix, start, end, partition_key)
+        return self._call(lambda: self._count(table, index, selection, where))
+
+    def stats(
+        self,
+        table: AnyTable,
+        index: Optional[str] = None,
+        *,
+        of: Optional[str] = None,
+        group_by: Optional[str] = None,
+        eq: Any = ANY,
+        any_of: Optional[Iterable[Any]] = None,
+        start: Any = None,
+        end: Any = None,
+        prefix: Optional[Key] = None,
+        where: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+    ) -> Coroutine[Any, Any, Any]:
+        """Returns what Table.stats returns, with the protection of `count`."""
+        selection = Selection(eq, any_of, prefix, start, end, partition_key)
+        form = _pages.stats_form_of(where, of, group_by)
+        return self._call(lambda: self._stats(table, index, selection, form))

@@ -16,6 +16,8 @@ from ._values import Item, V, lazy, time_of
 if TYPE_CHECKING:
     from ._mapper import Mapper
 
+_KEYS = "key", "key_base64", "partition_key", "partition_key_base64"
+
 
 class Change(Item[V]):
     """A change of an item.
@@ -26,6 +28,9 @@ class Change(Item[V]):
     written_at  a datetime in UTC; None for copies
     transaction for one with several partition keys or tables, a dict with its "id"
                 and the number of its "changes" in this table; otherwise None
+    previous    in a table with keep_previous, the Item that a delete or an expiry has
+                removed, with its keys and value but no version; otherwise None
+    previous_lost  the server could not keep that value, as when its disk was full
     """
 
     def __init__(self, row: Dict[str, Any], model: Optional[Mapper]) -> None:
@@ -33,6 +38,14 @@ class Change(Item[V]):
         self._model = model
         self.kind: str = row["kind"]
         self.transaction: Optional[Dict[str, Any]] = row.get("transaction")
+        self.previous_lost: bool = row.get("previous_lost", False)
+
+    @lazy
+    def previous(self) -> Optional[Item[V]]:
+        if "previous" not in self._row:
+            return None
+        keys = {name: self._row[name] for name in _KEYS if name in self._row}
+        return Item({**keys, **self._row["previous"]}, self._model)
 
     @lazy
     def written_at(self) -> Optional[datetime]:

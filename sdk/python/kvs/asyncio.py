@@ -31,6 +31,7 @@ from typing import (
     Generic,
     Iterable,
     List,
+    Literal,
     Mapping,
     Optional,
     Tuple,
@@ -42,7 +43,7 @@ from typing import (
 )
 from urllib.parse import quote
 
-from . import _commit, _errors, _indexes, _pages
+from . import _bypass, _commit, _errors, _indexes, _pages
 from ._batch import Batch as Batch
 from ._commit import Operations as Operations
 from ._feed import Feed
@@ -80,6 +81,7 @@ if TYPE_CHECKING:
     from ._mapper import Mapper
 
 T = TypeVar("T")
+Unique = Literal["table", "partition_key"]
 
 SHARED_SIZE_MAX = 64 << 10  # bytes; larger values are sent in a request of their own
 _TABLE_NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
@@ -210,9 +212,9 @@ class Client:
         timeout: Optional[Duration] = None,
     ) -> T:
         """Calls `function` with a Transaction, commits its writes completely or not at
-        all, and returns its result. If an item that it has read has changed meanwhile,
+        all, and returns its result. If anything that it has read has changed meanwhile,
         it is called again, so it must have no other effects. If it raises an exception,
-        nothing is written.
+        nothing is written. Within it, other calls of this client on items are refused.
 
         timeout  of each request, and for further runs after the first conflict, which
                  then end with Conflict; default: the client's timeout. With asyncio, 64
@@ -255,6 +257,9 @@ class Client:
         *,
         if_absent: bool = False,
         indexes: Optional[Mapping[str, str]] = None,
+        unique: Optional[Mapping[str, Unique]] = None,
+        check: Optional[str] = None,
+        keep_previous: bool = False,
         ttl: Optional[Duration] = None,
         **settings: Any,
     ) -> Dict[str, Any]:
@@ -262,11 +267,15 @@ class Client:
 
         if_absent  an existing table is no error, and needs no administrator's token. It
                    keeps its settings, even if they differ from those given here. To
-                   change them, use request("PATCH", "/v1/tables/orders", {"ttl": "1h"})
+                   change them, use change_table
         indexes    secondary indexes, with the path of the indexed member in JSON
                    values: {"customer": "/customer", "total": "/total:number"}. With the
                    path "", `put` specifies the values to index. Table.add_index has
                    more forms
+        unique     which of these indexes are unique, and where: {"mail": "table"}
+        check      a filter that every new value must pass, such as "@.left >= 0".
+                   Other writes raise CheckFailed
+        keep_previous  deletes and expiries show the removed value in Change.previous
         ttl        time to live of items that are written without a ttl
         settings   any other member of POST /v1/tables, such as partitions= and
                    replication_factor=
@@ -274,8 +283,12 @@ class Client:
         settings["name"] = _check_table_name(name)
         if ttl is not None:
             settings["ttl"] = ttl_text(ttl)
-        if indexes is not None:
-            settings["indexes"] = [_indexes.define(*index) for index in indexes.items()]
+        if indexes is not None or unique:
+            settings["indexes"] = _indexes.define_all(indexes or {}, unique or {})
+        if check is not None:
+            settings["check"] = check_text("check", check)
+        if keep_previous:
+            settings["keep_previous"] = True
         try:
             return dict(
                 await self.request("POST", "/v1/tables", settings, repeatable=if_absent)
@@ -285,6 +298,23 @@ class Client:
                 with contextlib.suppress(_errors.NotFound, _errors.AccessDenied):
                     return dict(await self.request("GET", table_path(name)))
             raise
+
+    async def change_table(self, name: str, **settings: Any) -> Dict[str, Any]:
+        """Changes a table and returns its settings. They are the members of PATCH
+        /v1/tables/NAME, such as check="@.left >= 0", keep_previous=True or ttl="1h".
+
+        With a check, it returns when the stored items have passed that, however long
+        this takes. If one fails, it raises Conflict with the code "index_refused", and
+        the former check stays. check=None removes the check."""
+        table = self.table(name)
+        if settings.get("ttl") is not None:
+            settings["ttl"] = ttl_text(settings["ttl"])
+        changed = dict(await self.request("PATCH", table_path(name), settings))
+        if not settings.get("check"):
+            return changed
+        return await _indexes.wait_until_checked(
+            table, lambda now: now.get("check") == settings["check"], changed
+        )
 
     async def delete_table(self, name: str) -> None:
         """Deletes a table and all its items."""
@@ -701,8 +731,7 @@ class Table(Generic[V]):
         rest, given = _pages.range_of(
             self, index, eq, any_of, prefix, start, end, partition_key
         )
-        given.update(where=check_text("where", where), stats=check_text("of", of))
-        given.update(group_by=check_text("group_by", group_by))
+        given.update(_pages.stats_form_of(where, of, group_by))
         return await _pages.stats(self, rest, given)
 
     def live(
@@ -719,17 +748,24 @@ class Table(Generic[V]):
         select: Optional[str] = None,
         partition_key: Optional[Key] = None,
         values: bool = True,
+        limit: Optional[int] = None,
     ) -> Live[V]:
         """Follows the result of a `query`, or without an index, of a `list`:
 
             for now in shop.within("ann").live(prefix="order/"):
                 show(now.items)
 
-        The client keeps the whole result in memory."""
+        The client keeps the whole result in memory.
+
+        limit  follow only the first so many items, at most 100. With descending=True,
+               those are the last ones of the range
+        """
         _, given = _pages.range_of(
             self, index, eq, any_of, prefix, start, end, partition_key
         )
-        given.update(_pages.form_of(False, where, select, values))
+        is_limited = limit is not None
+        given.update(_pages.form_of(descending and is_limited, where, select, values))
+        given.update(limit=None if limit is None else _pages.check_limit(limit))
         given.update(
             index=index, exact=None, read=None, values="true" if values else "false"
         )
@@ -738,17 +774,31 @@ class Table(Generic[V]):
         model = self._model if select is None else None
         return Live(self, path, parameters.get("partition_key"), model, descending)
 
-    async def add_index(self, name: str, definition: str, *, wait: bool = True) -> None:
+    async def add_index(
+        self,
+        name: str,
+        definition: str,
+        *,
+        unique: Optional[Unique] = None,
+        wait: bool = True,
+    ) -> None:
         """Adds a secondary index. If the table already has the same one, that is no
         error, and needs no administrator's token.
 
         definition  the members to index, and after a colon their types, by default
                     string: "$.customer", "$.tags[*]", "$.status,$.total:string,number"
-        wait        return only when the index is built, however long that takes
+        unique      no two items of the "table", or with the same "partition_key", may
+                    have the same value. Such a write raises Duplicate
+        wait        return only when the index is built, however long that takes. If
+                    stored items do not fit it, raise Conflict with "index_refused"
         """
-        await _indexes.add(self, _indexes.define(name, definition))
+        await _indexes.add(self, _indexes.define(name, definition, unique))
         if wait:
             await _indexes.wait_until_built(self, name)
+        if wait and unique:
+            await _indexes.wait_until_checked(
+                self, lambda now: any(one["name"] == name for one in now["indexes"])
+            )
 
     async def drop_index(self, name: str) -> None:
         """Removes a secondary index. If there is none, that is no error."""
@@ -834,6 +884,7 @@ class Table(Generic[V]):
         """Sends a write in one request with other concurrent writes, or alone if it has
         an idempotency key or a large value."""
         operation = write.operations[0]
+        _bypass.refuse(self.calls.settings, operation)
         session = self.calls.current()
         leader = session.map.leader(self.name, operation.routing_key)
         is_large = len(operation.content[0] or b"") > SHARED_SIZE_MAX
