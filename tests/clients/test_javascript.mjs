@@ -513,7 +513,11 @@ test('an aborted function releases its items', async (t) => {
   let runs = 0;
   const work = async (tx) => {
     await tx.get(table, 'tx-e');
-    if (++runs === 1) await table.put('tx-e', 1);
+    if (++runs === 1) {
+      const other = kvs.connect(process.env.KVS_URL);
+      await other.table(table.name).put('tx-e', 1);
+      other.close();
+    }
     else controller.abort();
     tx.put(table, 'tx-e', 2);
   };

@@ -253,3 +253,67 @@ test('a watch follows more partitions than a request', async (t) => {
   const resumed = await table.watch('', { after: copy.cursor });
   assert.equal((await next(resumed)).kind, 'delete');
 });
+
+test('queries of a function equal those of its table', async (t) => {
+  const table = await newTable(t);
+  await fill(table, 9, (n) => ({ state: 'abc'[n % 3], n }));
+  const anyOf = ['a', new TextEncoder().encode('b')];
+  const asked = { anyOf, start: 1, where: '@.n != 4', select: '$.n' };
+  const grouped = { of: '$.n', groupBy: '$.state' };
+  const found = await client.transaction(async (tx) => [
+    (await tx.query(table, 'inbox', asked)).map(({ value }) => value.n),
+    (await tx.list(table, 'k', { limit: 2 })).map(({ key }) => key),
+    await tx.count(table, 'inbox', { eq: ['c', 2] }),
+    await tx.stats(table, grouped),
+  ]);
+  const stats = await table.stats(grouped);
+  assert.deepEqual(found, [[1, 3, 6, 7], ['k1000', 'k1001'], 1, stats]);
+});
+
+test('only the function itself must not bypass its transaction', async (t) => {
+  const table = await newTable(t);
+  let begin, end;
+  const hasBegun = new Promise((resolve) => (begin = resolve));
+  const call = client.transaction(async () => {
+    await assert.rejects(table.batch().put('b', 1).run(), /bypass/);
+    await assert.rejects(table.count(), /bypass/);
+    begin();
+    await new Promise((resolve) => (end = resolve));
+    return [call.then(() => table.count())];
+  });
+  await Promise.race([hasBegun, call]);
+  await table.put('a', 1);
+  end();
+  assert.equal(await (await call)[0], 1);
+});
+
+test('a table has a check, a unique index and previous values', async (t) => {
+  await client.createTable('rules', {
+    indexes: { n: '$.n:number' },
+    unique: { n: 'table' },
+    check: '@.n > 0',
+    keep_previous: true,
+  });
+  t.after(() => client.deleteTable('rules'));
+  const table = client.table('rules');
+  await table.put('a', { n: 1 });
+  await assert.rejects(table.put('b', { n: 1 }), { name: 'Duplicate', index: 'n' });
+  await assert.rejects(table.put('b', { n: 0 }), kvs.CheckFailed);
+  const change = (check) => client.changeTable('rules', { check });
+  await assert.rejects(change('@.n > 1'), { code: 'index_refused' });
+  assert.equal((await change('@.n < 2')).check, '@.n < 2');
+  const watch = await table.watch();
+  await table.delete('a');
+  const { value, previous } = await next(watch);
+  assert.deepEqual([value, previous.key, previous.value], [undefined, 'a', { n: 1 }]);
+});
+
+test('a live query with a limit fills its gaps', async (t) => {
+  const table = await newTable(t);
+  await fill(table, 4, (n) => ({ state: 'a', n }));
+  const live = table.live('inbox', { eq: 'a', descending: true, limit: 2 });
+  const shown = async () => (await next(live)).items.map(({ value }) => value.n);
+  assert.deepEqual(await shown(), [3, 2]);
+  await table.delete('k1003');
+  assert.deepEqual(await shown(), [2, 1]);
+});

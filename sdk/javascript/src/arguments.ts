@@ -44,6 +44,10 @@ const COUNT = [
 ];
 const PAGE = ['descending', 'select', 'values', 'limit', 'cursor', 'before'];
 
+/** A transaction has one signal for all its calls. */
+const OWN_COUNT = COUNT.filter((name) => name !== 'signal');
+const OWN_FORM = ['descending', 'select', 'values', 'limit'];
+
 const RULES = {
   get: { takes: ['select', 'partitionKey', 'signal'], ignores: CONTENT },
   'batch.get': {
@@ -70,6 +74,13 @@ const RULES = {
   },
   transaction: { takes: ['timeout', 'signal'] },
   'transaction.get': { takes: ['partitionKey'], ignores: CONTENT },
+  'transaction.list': {
+    takes: ['start', 'end', 'partitionKey', 'where', ...OWN_FORM],
+    ignores: CONTENT,
+  },
+  'transaction.query': { takes: [...OWN_COUNT, ...OWN_FORM], ignores: CONTENT },
+  'transaction.count': { takes: OWN_COUNT, ignores: CONTENT },
+  'transaction.stats': { takes: [...OWN_COUNT, 'of', 'groupBy'], ignores: CONTENT },
   commit: { takes: ['idempotencyKey', 'timeout', 'signal'] },
   batch: { takes: ['atomic'], ignores: ['signal'] },
   run: {
@@ -85,10 +96,10 @@ const RULES = {
     ignores: [...CONTENT, 'descending', 'exact'],
   },
   live: {
-    takes: [...COUNT, 'descending', 'select', 'values'],
+    takes: [...COUNT, 'descending', 'select', 'values', 'limit'],
     ignores: [...CONTENT, 'exact', 'pageSize'],
   },
-  addIndex: { takes: ['wait', 'signal'] },
+  addIndex: { takes: ['unique', 'wait', 'signal'] },
   dropIndex: { takes: ['signal'] },
   watch: {
     takes: ['after', 'prefix', 'values', 'signal'],

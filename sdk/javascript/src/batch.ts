@@ -6,6 +6,7 @@
 
 import { checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
+import { refuseBypass } from './bypass.js';
 import { amountOf, encodePatch, type Patch } from './patches.js';
 import {
   BatchFailed,
@@ -149,6 +150,7 @@ export class Batch<T = any> {
     if (options.idempotencyKey === '') {
       throw new InvalidRequest('the idempotencyKey is empty');
     }
+    refuseBypass(this.table.session, `batch in ${this.table.name}`);
     if (this.length === 0) return [];
     const { idempotencyKey, signal } = options;
     const table = this.table.withSignal(signal);

@@ -8,10 +8,11 @@ import {
   type ItemsOf,
 } from './commit.js';
 import { AccessDenied, InvalidRequest, KvsError, NotFound } from './errors.js';
-import { defineIndex } from './indexes.js';
+import { defineIndexes, waitUntilChecked } from './indexes.js';
 import type {
   CallOptions,
   ConnectOptions,
+  TableChanges,
   TableOptions,
   TableSettings,
   TransactionOptions,
@@ -75,8 +76,9 @@ export class Client {
   }
 
   /** Calls `work` with a Transaction, commits its writes completely or not at
-   * all, and resolves to its result. If an item that it has read has changed
-   * meanwhile, it is called again, so it must have no other effects. If it
+   * all, and resolves to its result. If anything that it has read has changed
+   * meanwhile, it is called again, so it must have no other effects. In Node,
+   * other calls of this client on items are refused within it. If it
    * throws, nothing is written. Rejects with Conflict if the items keep changing
    * until the timeout. 64 functions run at a time, and others wait for their
    * turn until the timeout. */
@@ -116,14 +118,13 @@ export class Client {
     name: string,
     settings: TableSettings = {},
   ): Promise<Record<string, any>> {
-    const { ifAbsent = false, indexes, ttl, ...others } = settings;
+    const { ifAbsent = false, indexes, unique, ttl, ...others } = settings;
     const body = {
       ...others,
       name: checkTableName(name),
       ttl: ttlText(ttl),
       indexes:
-        indexes &&
-        Object.entries(indexes).map((index) => defineIndex(...index)),
+        (indexes || unique) && defineIndexes(indexes, unique),
     };
     try {
       return await this.request('POST', '/v1/tables', body, {
@@ -138,6 +139,21 @@ export class Client {
         throw e instanceof NotFound || e instanceof AccessDenied ? error : e;
       });
     }
+  }
+
+  /** Changes a table and resolves to its settings. With a `check`, it waits
+   * until the stored items have passed that, however long this takes. If one
+   * fails, it rejects with Conflict and the code "index_refused", and the former
+   * check stays. */
+  async changeTable(
+    name: string,
+    changes: TableChanges,
+  ): Promise<Record<string, any>> {
+    const table = this.table(name);
+    const body = { ...changes, ttl: ttlText(changes.ttl) };
+    const changed = await this.request('PATCH', table.path, body);
+    if (!changes.check) return changed;
+    return waitUntilChecked(table, (now) => now.check === changes.check, changed);
   }
 
   /** Deletes a table and all its items. */

@@ -6,7 +6,7 @@ import type { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
 import type { Patch } from './patches.js';
 import { InvalidRequest, KvsError } from './errors.js';
-import { Operation, type Kind } from './operation.js';
+import type { Kind, Operation } from './operation.js';
 import type {
   Amount,
   CheckOptions,
@@ -27,6 +27,7 @@ import type { Header } from './transport.js';
 import {
   durationOf,
   milliseconds,
+  parseWithLiterals,
   query,
   type Duration,
   type Item,
@@ -53,7 +54,7 @@ type Own<Options> = Omit<Options, 'idempotencyKey'>;
 
 /** An operation of a transaction, with its table. */
 export class Step {
-  private constructor(
+  constructor(
     readonly table: Table,
     readonly operation: Operation,
   ) {
@@ -62,10 +63,11 @@ export class Step {
 
   /** Lets a batch check the arguments, and takes its operation. */
   static of(table: Table, append: (batch: Batch) => Batch): Step {
-    if (typeof table?.batch !== 'function') {
-      throw new InvalidRequest(`expected a Table from client.table: ${table}`);
-    }
-    return new Step(table, append(table.batch()).operations[0]!);
+    return new Step(table, append(checkTable(table).batch()).operations[0]!);
+  }
+
+  get isQuery(): boolean {
+    return this.operation.kind === 'query';
   }
 
   /** Equal for operations on the same item. */
@@ -79,12 +81,13 @@ export class Step {
 
   /** Returns another operation on the same item. */
   withKind(kind: Kind, members: Record<string, unknown> = {}): Step {
-    const { key, partitionKey } = this.operation;
-    return new Step(
-      this.table,
-      new Operation(kind, key, partitionKey, members),
-    );
+    return new Step(this.table, this.operation.withKind(kind, members));
   }
+}
+
+export function checkTable(table: Table): Table {
+  if (typeof table?.batch === 'function') return table;
+  throw new InvalidRequest(`expected a Table from client.table: ${table}`);
 }
 
 export const getsOf = (items: readonly ItemName[]): Step[] =>
@@ -232,7 +235,7 @@ export class Sender {
     const { timeout = this.timeout } = options;
     const scope = options.isShielded ? this.session.scope : this.scope;
     const reserve = reserves ? durationOf(RESERVE_MS) : undefined;
-    const [first] = steps;
+    const first = steps.find(({ isQuery }) => !isQuery) ?? steps[0];
     if (!first) return { results: [], rows: [] };
     const write = steps.find(({ operation }) => !operation.onlyReads);
     const acks = write?.table.options.acks;
@@ -246,7 +249,7 @@ export class Sender {
       headers,
       body: steps.map(({ operation }) => operation.line).join(''),
       table: first.table.name,
-      routingKey: first.operation.routingKey,
+      routingKey: first.operation[first.isQuery ? 'partitionKey' : 'routingKey'],
       onlyReads: !write,
       keyed: Boolean(write),
       key: write && key,
@@ -279,6 +282,11 @@ function readResults(steps: Step[], reply: Reply): void {
   const rows = parseResults(reply, steps.length);
   const results = steps.map((step, index) => {
     const line = rows[index];
+    if (line.groups) {
+      // Sums keep their digits.
+      const text = reply.text.split('\n')[index]!;
+      line.groups = (parseWithLiterals(text) as any).groups;
+    }
     if (line.status < 400) return step.operation.parseSuccess(line);
     if (line.status === 404)
       return step.operation.kind === 'get' ? null : false;

@@ -18,6 +18,8 @@ export class KvsError extends Error {
   reason?: string;
   /** Of a transaction: the operation that failed, counted from 0. */
   operation?: number;
+  /** Of a Duplicate: the name of the unique index. */
+  index?: string;
   /** The server that was asked last. */
   endpoint = '';
   /** Identifies the request in the server's log. */
@@ -57,6 +59,10 @@ export class Conflict extends KvsError {}
 /** The patch does not fit the value, or that is not JSON. Nothing was
  * changed. */
 export class PatchFailed extends Conflict {}
+/** Another item has the same value in the unique index that `index` names. */
+export class Duplicate extends Conflict {}
+/** The new value does not pass the check of its table. Nothing was changed. */
+export class CheckFailed extends Conflict {}
 /** A value, batch or response exceeds its limit. */
 export class TooLarge extends KvsError {}
 /** The server's disk or memory is full. Deletes still work. */

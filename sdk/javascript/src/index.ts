@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { Buffer, isUtf8 } from 'node:buffer';
 import type { ConnectionOptions as TlsOptions } from 'node:tls';
 import { TextDecoder, TextEncoder } from 'node:util';
 
 import { checkOptions } from './arguments.js';
+import { useStorage } from './bypass.js';
 import { Client } from './client.js';
 import type { ConnectOptions } from './options.js';
 import { SocketTransport } from './node/sockets.js';
@@ -13,6 +15,7 @@ import { useTextClasses } from './text.js';
 export * from './common.js';
 
 useTextClasses({ TextEncoder, TextDecoder, Buffer, isUtf8 });
+useStorage(new AsyncLocalStorage());
 
 /** Creates a client. It connects on the first call.
  *

@@ -18,7 +18,7 @@ import {
 } from './values.js';
 
 export type Kind =
-  'get' | 'put' | 'patch' | 'delete' | 'touch' | 'add' | 'check';
+  'get' | 'put' | 'patch' | 'delete' | 'touch' | 'add' | 'check' | 'query';
 
 /** Servers refuse a larger batch. */
 const LINE_MAX = 16 << 20;
@@ -64,7 +64,12 @@ export class Operation {
   }
 
   get onlyReads(): boolean {
-    return this.kind === 'get' || this.kind === 'check';
+    return this.kind === 'get' || this.kind === 'check' || this.kind === 'query';
+  }
+
+  /** Returns another operation on the same item. */
+  withKind(kind: Kind, members: Record<string, unknown>): Operation {
+    return new Operation(kind, this.key, this.partitionKey, members);
   }
 
   /** Whether the API has this operation only in batches. */

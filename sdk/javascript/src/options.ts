@@ -39,22 +39,36 @@ export interface TableOptions<T = any> extends CallOptions {
   acks?: 'none' | 'leader' | 'all';
 }
 
-export interface TableSettings {
+/** Where no two items may have the same value in an index: in the whole table,
+ * or among those with the same partition key. */
+export type Unique = 'table' | 'partition_key';
+
+export interface TableChanges {
+  /** A filter that every new value must pass, such as '@.left >= 0'. Other
+   * writes reject with CheckFailed. Null stands for none. */
+  check?: string | null;
+  /** Deletes and expiries show the removed value in `Change.previous`. */
+  keep_previous?: boolean;
+  /** Time to live of items that are written without a ttl. */
+  ttl?: Duration | 'none';
+  /** Any other member of POST /v1/tables, or for a change, of PATCH. */
+  [setting: string]: unknown;
+}
+
+export interface TableSettings extends TableChanges {
   /** An existing table is no error, and needs no administrator's token. It
    * keeps its settings, even if they differ from these. The result shows them;
-   * `request('PATCH', '/v1/tables/orders', { ttl: '1h' })` changes them. */
+   * `changeTable` changes them. */
   ifAbsent?: boolean;
   /** Secondary indexes, with the path of the indexed member in JSON values: `{
    * customer: '/customer', total: '/total:number' }`. With the path '', `put`
    * specifies the values to index. `Table.addIndex` has more forms. */
   indexes?: Record<string, string>;
-  /** Time to live of items that are written without a ttl. */
-  ttl?: Duration | 'none';
+  /** Which of these indexes are unique: `{ mail: 'table' }`. */
+  unique?: Record<string, Unique>;
   partitions?: number;
   replication_factor?: number;
   min_in_sync_replicas?: number;
-  /** Any other member of POST /v1/tables. */
-  [setting: string]: unknown;
 }
 
 export interface Named {
@@ -174,7 +188,17 @@ export interface PageOptions extends Omit<QueryOptions, 'exact' | 'pageSize'> {
   before?: string | null;
 }
 
-export type LiveOptions = Omit<QueryOptions, 'exact' | 'pageSize'>;
+export interface LiveOptions extends Omit<QueryOptions, 'exact' | 'pageSize'> {
+  /** Follow only the first so many items, at most 100. With `descending`, those
+   * are the last ones of the range. */
+  limit?: number;
+}
+
+/** The options of a list or query within a transaction. */
+export type Limited<Options> = Omit<Options, 'exact' | 'pageSize' | 'signal'> & {
+  /** Return only the first so many items. */
+  limit?: number;
+};
 
 export type CountOptions = Pick<
   QueryOptions,
@@ -199,6 +223,8 @@ export interface StatsOptions extends CountOptions {
 export interface AddIndexOptions extends CallOptions {
   /** false: do not wait until the index is built. */
   wait?: boolean;
+  /** A write that would repeat a value rejects with Duplicate. */
+  unique?: Unique;
 }
 
 export interface WaitOptions extends Named, CallOptions {

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: MIT
 // Reads lists and queries page by page; see "Pages" in sdk/client/protocol.md.
 
-import { anyOfOf, boundOf, eqOf, type Bounds } from './arguments.js';
+import { anyOfOf, boundOf, checkOptions, eqOf, type Bounds } from './arguments.js';
 import { checkText } from './filters.js';
 import { InvalidRequest } from './errors.js';
 import { itemsPath } from './indexes.js';
 import { Live } from './live.js';
 import type { PageOptions, QueryOptions, StatsOptions } from './options.js';
+import { Query } from './query.js';
 import type { Reply } from './reply.js';
 import type { Schema } from './schema.js';
 import { Request } from './request.js';
@@ -72,9 +73,7 @@ export class Range<T> {
   }
 
   async page({ limit = 100, cursor, before }: PageOptions): Promise<Page<T>> {
-    if (!Number.isInteger(limit) || limit < 1) {
-      throw new InvalidRequest(`the limit must be at least 1, not ${limit}`);
-    }
+    checkLimit(limit);
     if (cursor && before)
       throw new InvalidRequest('give either cursor or before, not both');
     const reader = this.reader(cursor || before || undefined, Boolean(before));
@@ -97,29 +96,26 @@ export class Range<T> {
     return total;
   }
 
-  async stats({
-    of,
-    groupBy,
-  }: StatsOptions): Promise<Stats | Map<GroupKey, Stats>> {
-    if (of === undefined && groupBy === undefined)
-      throw new InvalidRequest('stats needs `of` or `groupBy`; or use count');
-    const stats = checkText('of', of);
-    const asked = {
-      count: true,
-      stats,
-      group_by: checkText('groupBy', groupBy),
-    } as const;
+  async stats(options: StatsOptions): Promise<Stats | Map<GroupKey, Stats>> {
+    const asked = statsParametersOf(options);
     const reader = this.reader();
     const totals = new Map<GroupKey, Stats>();
     while (reader.hasMore)
       addGroups(totals, (await reader.fetch(asked)).groups);
-    return groupBy ? totals : (totals.get('[]') ?? { ...NO_STATS });
+    return statsResultOf(totals, options);
   }
 
-  live(): Live<T> {
+  /** Returns it as an operation of a transaction, with further members. */
+  operation(more: Bounds): Query {
+    const { exact, read, ...rest } = this.parameters;
+    return Query.of({ index: this.index, ...rest, ...more });
+  }
+
+  live(limit?: number): Live<T> {
     const { table, index } = this;
     const { order, exact, read, values = true, ...rest } = this.parameters;
-    const path = `${table.path}/live${query({ ...rest, index, values })}`;
+    const first = limit === undefined ? {} : { order, limit: checkLimit(limit) };
+    const path = `${table.path}/live${query({ ...rest, index, values, ...first })}`;
     const partitionKey = rest.partition_key as Key | undefined;
     if (partitionKey !== undefined) checkKey(partitionKey);
     return new Live(
@@ -178,6 +174,40 @@ class PageReader {
     this.hasMore = this.cursor !== undefined;
     return page;
   }
+}
+
+export function checkLimit(limit: number): number {
+  if (Number.isInteger(limit) && limit >= 1) return limit;
+  throw new InvalidRequest(`the limit must be at least 1, not ${limit}`);
+}
+
+export function statsParametersOf({ of, groupBy }: StatsOptions) {
+  if (of === undefined && groupBy === undefined)
+    throw new InvalidRequest('stats needs `of` or `groupBy`; or use count');
+  return {
+    count: true,
+    stats: checkText('of', of),
+    group_by: checkText('groupBy', groupBy),
+  } as const;
+}
+
+export function statsResultOf(
+  totals: Map<GroupKey, Stats>,
+  { groupBy }: StatsOptions,
+): Stats | Map<GroupKey, Stats> {
+  return groupBy ? totals : (totals.get('[]') ?? { ...NO_STATS });
+}
+
+/** Checks the arguments of a method whose index is optional. */
+export function indexAndOptions(
+  method: 'page' | 'count' | 'stats' | 'live' | `transaction.${'count' | 'stats'}`,
+  first: string | PageOptions | undefined,
+  second: PageOptions | undefined,
+): [string | undefined, PageOptions & QueryOptions & StatsOptions] {
+  const hasIndex = typeof first === 'string' || second !== undefined;
+  const options = (hasIndex ? second : first) ?? {};
+  checkOptions(method, options);
+  return [hasIndex ? (first as string) : undefined, options];
 }
 
 function boundsOf(index: string | undefined, options: QueryOptions): Bounds {

@@ -179,6 +179,8 @@ export class Reply {
     const { code, status, endpoint, problem } = this;
     let Class = this.fatal ?? classOf(status);
     if (code === 'patch_failed') Class = errors.PatchFailed;
+    if (code === 'duplicate') Class = errors.Duplicate;
+    if (code === 'check_failed') Class = errors.CheckFailed;
     let advice = ADVICE[code] ?? '';
     if (outcome === 'unknown') {
       Class = errors.OutcomeUnknown;
@@ -192,6 +194,7 @@ export class Reply {
       status,
       endpoint,
       idempotencyKey,
+      index: problem.index,
       reason: problem.reason,
       requestId: this.headers['kvs-request-id'] ?? '',
       version: this.version || problem.version,

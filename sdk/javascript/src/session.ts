@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // A call with all its attempts; sdk/client/protocol.md has the rules.
 
+import { refuseBypass } from './bypass.js';
 import { Cancellation, Scope } from './cancel.js';
 import { MapLoader } from './discovery.js';
 import { KeyGenerator } from './keys.js';
@@ -84,7 +85,8 @@ export class Session {
     timeout: number,
     left = timeout,
   ): Promise<Reply> {
-    const { wait = 0, queuesFor = 0 } = request.options;
+    const { wait = 0, queuesFor = 0, hasSlot } = request.options;
+    if (request.table !== undefined && !hasSlot) refuseBypass(this, request);
     const waitUntil = now() + wait;
     const deadline = waitUntil + queuesFor + Math.min(left, TIMER_MS_MAX);
     const tryTimeout = (this.tryTimeout ?? timeout / 3) + queuesFor;

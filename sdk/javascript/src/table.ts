@@ -2,6 +2,7 @@
 import { boundOf, checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import { Batch } from './batch.js';
+import { refuseBypass } from './bypass.js';
 import type { Scope } from './cancel.js';
 import type { Patch } from './patches.js';
 import {
@@ -13,7 +14,7 @@ import {
   Unavailable,
 } from './errors.js';
 import { Feed } from './feed.js';
-import { addIndex, defineIndex, dropIndex, waitUntilBuilt } from './indexes.js';
+import { addIndex, defineIndex, dropIndex, waitUntilBuilt, waitUntilChecked } from './indexes.js';
 import type { Live } from './live.js';
 import { Lock } from './lock.js';
 import { Operation } from './operation.js';
@@ -39,7 +40,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from './options.js';
-import { Range, type Page } from './pages.js';
+import { indexAndOptions, Range, type Page } from './pages.js';
 import type { Reply } from './reply.js';
 import { LONG_POLL_MAX, Request } from './request.js';
 import type { Schema } from './schema.js';
@@ -133,6 +134,7 @@ export class Table<T = any, I extends string = string> {
     const partitionKey = this.checkWithin(options.partitionKey);
     const { select } = options;
     const operation = new Operation('get', key, partitionKey, { select });
+    refuseBypass(this.session, operation);
     operation.schema = this.schemaFor(select);
     if (select || options.signal || this.options.read) {
       const reply = await this.withSignal(options.signal).sendAlone(operation);
@@ -364,12 +366,13 @@ export class Table<T = any, I extends string = string> {
   ): Live<Value<T, S, W>>;
   live(first?: string | LiveOptions, second?: LiveOptions): Live {
     const [index, options] = indexAndOptions('live', first, second);
-    return new Range(this, index, options).live();
+    return new Range(this, index, options).live(options.limit);
   }
 
   /** Adds a secondary index, and waits until it is built, however long that
    * takes. If the table already has the same one, that is no error, and needs
-   * no administrator's token.
+   * no administrator's token. If stored items do not fit it, the call rejects
+   * with Conflict and the code "index_refused".
    *
    * `definition` has the members to index, and after a colon their types, by
    * default string: '$.customer', '$.tags[*]', '$.status,$.total:string,number'. */
@@ -379,9 +382,14 @@ export class Table<T = any, I extends string = string> {
     options: AddIndexOptions = {},
   ): Promise<void> {
     checkOptions('addIndex', options);
+    const { unique, wait = true } = options;
     const table = this.withSignal(options.signal);
-    await addIndex(table, defineIndex(name, definition));
-    if (options.wait ?? true) await waitUntilBuilt(table, name);
+    await addIndex(table, defineIndex(name, definition, unique));
+    if (wait) await waitUntilBuilt(table, name);
+    if (!wait || !unique) return;
+    await waitUntilChecked(table, ({ indexes }) =>
+      indexes.some((index: { name: string }) => index.name === name),
+    );
   }
 
   /** Removes a secondary index. If there is none, that is no error. */
@@ -523,6 +531,7 @@ export class Table<T = any, I extends string = string> {
   ): Promise<any> {
     const { idempotencyKey, signal } = options;
     const operation = batch.operations[0]!;
+    refuseBypass(this.session, operation);
     const leader = this.session.map.leader(this.name, operation.routingKey);
     const isLarge = (operation.body?.length ?? 0) > SHARED_SIZE_MAX;
     if (!leader || isLarge || signal || idempotencyKey !== undefined) {
@@ -587,18 +596,6 @@ export class Table<T = any, I extends string = string> {
       throw e;
     }
   }
-}
-
-/** Checks the arguments of a method whose index is optional. */
-function indexAndOptions(
-  method: 'page' | 'count' | 'stats' | 'live',
-  first: string | PageOptions | undefined,
-  second: PageOptions | undefined,
-): [string | undefined, PageOptions & QueryOptions & StatsOptions] {
-  const hasIndex = typeof first === 'string' || second !== undefined;
-  const options = (hasIndex ? second : first) ?? {};
-  checkOptions(method, options);
-  return [hasIndex ? (first as string) : undefined, options];
 }
 
 /** Whether a write that shared a request was not applied, and would fare better

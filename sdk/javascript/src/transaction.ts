@@ -2,8 +2,10 @@
 // Transactions that are functions; see "Transactions" in
 // sdk/client/protocol.md.
 
-import { checkOptions } from './arguments.js';
+import { checkOptions, type Bounds } from './arguments.js';
+import { guard, refuseBypass } from './bypass.js';
 import {
+  checkTable,
   getsOf,
   RESERVE_MS,
   reword,
@@ -21,14 +23,17 @@ import {
   Unavailable,
 } from './errors.js';
 import { KeyGenerator } from './keys.js';
-import type { Named, UpdateOptions } from './options.js';
+import type { CountOptions, Limited, ListOptions, Named, QueryOptions, StatsOptions, UpdateOptions } from './options.js';
+import { checkLimit, indexAndOptions, Range, statsParametersOf, statsResultOf } from './pages.js';
 import { REPEAT_ADVICE, Reply } from './reply.js';
 import { TIMER_MS_MAX } from './session.js';
+import { addGroups, type GroupKey, type Stats } from './stats.js';
 import type { Table } from './table.js';
 import { toUtf8 } from './text.js';
 import { now } from './transport.js';
+import type { Shape, Value } from './types.js';
 import { Update } from './update.js';
-import type { Item, Key } from './values.js';
+import { Item, type Key } from './values.js';
 
 /** Up to this many known items, a read simply checks them all. */
 const CHECKED_ITEMS_MAX = 15;
@@ -37,6 +42,13 @@ const HELD_PAUSE_MS = 20;
 /** How long an aborted call waits until its items are released. */
 const CLEAN_UP_MS = 100;
 const NO_WRITES: readonly Step[] = [];
+/** If reading ahead gets one of these, the function may no longer need the
+ * cause. */
+const OBSOLETE_STATUSES = [400, 404, 409, 413];
+
+type Counting = Omit<CountOptions, 'signal'>;
+type Summing = Omit<StatsOptions, 'signal'>;
+type Grouping = Summing & { groupBy: string };
 
 /** What the function of `client.transaction` reads and writes with. The methods
  * are those of Table, with the table as their first argument. Writes are sent
@@ -104,6 +116,73 @@ export class Transaction extends Writes {
     });
   }
 
+  /** Resolves to the items of `Table.list`, as `query` does. */
+  async list<T, const S extends string = never, const W extends boolean = true>(
+    table: Table<T>,
+    prefix?: Key,
+    options: Limited<ListOptions> & Shape<S, W> = {},
+  ): Promise<Item<Value<T, S, W>>[]> {
+    checkOptions('transaction.list', options);
+    return this.items(table, undefined, { ...options, prefix });
+  }
+
+  /** Resolves to the items of `Table.query`, or to the first `limit` of them.
+   * They are of the same moment as the gets, and the function commits only if
+   * the result is still the same. It is refused after the function's own write
+   * to that table. Rejects with TooLarge beyond 1,000 items or 10,000 examined
+   * entries. */
+  async query<T, I extends string, const S extends string = never, const W extends boolean = true>(
+    table: Table<T, I>,
+    index: NoInfer<I>,
+    options: Limited<QueryOptions> & Shape<S, W> = {},
+  ): Promise<Item<Value<T, S, W>>[]> {
+    checkOptions('transaction.query', options);
+    return this.items(table, index ?? '', options);
+  }
+
+  /** Counts the items of a `query`, or without an index, of a `list`. The
+   * function commits only if their number is still the same. */
+  count(table: Table, options?: Counting): Promise<number>;
+  count<I extends string>(table: Table<any, I>, index: NoInfer<I>, options?: Counting): Promise<number>;
+  async count(table: Table, first?: string | Counting, second?: Counting): Promise<number> {
+    const [index, options] = indexAndOptions('transaction.count', first, second);
+    return (await this.ask(table, index, options, { count: true })).count;
+  }
+
+  /** Resolves to what `Table.stats` does, with the protection of `count`. */
+  stats(table: Table, options: Grouping): Promise<Map<GroupKey, Stats>>;
+  stats(table: Table, options: Summing): Promise<Stats>;
+  stats<I extends string>(table: Table<any, I>, index: NoInfer<I>, options: Grouping): Promise<Map<GroupKey, Stats>>;
+  stats<I extends string>(table: Table<any, I>, index: NoInfer<I>, options: Summing): Promise<Stats>;
+  async stats(table: Table, first: string | Summing, second?: Summing): Promise<unknown> {
+    const [index, options] = indexAndOptions('transaction.stats', first, second);
+    const more = statsParametersOf(options);
+    const totals = new Map<GroupKey, Stats>();
+    addGroups(totals, (await this.ask(table, index, options, more)).groups);
+    return statsResultOf(totals, options);
+  }
+
+  private async items(
+    table: Table,
+    index: string | undefined,
+    options: Limited<QueryOptions>,
+  ): Promise<Item[]> {
+    const { limit, select } = options;
+    const more = limit === undefined ? {} : { limit: checkLimit(limit) };
+    const { items } = await this.ask(table, index, options, more);
+    return items.map((row: unknown) => new Item(row, table.schemaFor(select)));
+  }
+
+  private ask(
+    table: Table,
+    index: string | undefined,
+    options: QueryOptions,
+    more: Bounds,
+  ): Promise<any> {
+    const query = new Range(checkTable(table), index, options).operation(more);
+    return this.run.call(() => this.run.query(new Step(table, query)));
+  }
+
   protected append(step: Step): this {
     this.run.write(step);
     return this;
@@ -112,7 +191,8 @@ export class Transaction extends Writes {
 
 /** One run of a function. */
 class Run {
-  /** A get for each item that this run or an earlier one has used. */
+  /** A get for each item that this run or an earlier one has used, and each
+   * such query. Here, the result of a query counts as an item. */
   readonly named = new Map<string, Step>();
   /** An item that it needs has changed or is held, so it must run again. */
   hasConflict = false;
@@ -146,7 +226,7 @@ class Run {
     if (earlier.length > 0) await this.readAhead(earlier);
     let result: Awaited<R>;
     try {
-      result = await work(new Transaction(this));
+      result = await guard(this.sender.session, () => work(new Transaction(this)));
     } finally {
       this.isOver = true;
       await this.reading;
@@ -199,9 +279,7 @@ class Run {
     gets.forEach((get) => this.note(get));
     const writes = gets.map(({ name }) => this.lastChange(name));
     const others = gets.filter((_, index) => !writes[index]);
-    const fetched = this.reading.then(() => this.fetch(others));
-    this.reading = fetched.catch(() => {}); // its caller gets the error
-    await fetched;
+    await this.fetchInTurn(others);
     return gets.map(({ name, operation }, index) => {
       const write = writes[index];
       if (!write) this.used.add(name);
@@ -209,6 +287,27 @@ class Run {
       // Each get has a value of its own, with the schema of its own table.
       return item?.copy(operation.schema) ?? null;
     });
+  }
+
+  /** Resolves to its part of the response. */
+  async query(query: Step): Promise<unknown> {
+    const { name } = query.table;
+    if (this.writes.some((w) => w.table.name === name && !w.operation.onlyReads)) {
+      throw new InvalidRequest(
+        `transaction: a query would not see the function's own writes to ${name}. ` +
+          'Query the table before you write to it',
+      );
+    }
+    this.note(query);
+    await this.fetchInTurn([query]);
+    this.used.add(query.name);
+    return this.known.get(query.name);
+  }
+
+  private fetchInTurn(wanted: Step[]): Promise<void> {
+    const fetched = this.reading.then(() => this.fetch(wanted));
+    this.reading = fetched.catch(() => {}); // its caller gets the error
+    return fetched;
   }
 
   /** Ends what is left of the reservation. If this fails, it ends by itself. */
@@ -248,7 +347,7 @@ class Run {
       ({ results } = await this.sender.send(gets, options));
     } catch (e) {
       if (!(e instanceof KvsError)) throw e;
-      if (![403, 404, 413].includes(e.status) && e.code !== 'held') throw e;
+      if (![403, ...OBSOLETE_STATUSES].includes(e.status) && e.code !== 'held') throw e;
       this.reserved.clear();
       return this.doWithoutReservation(gets, e);
     }
@@ -263,8 +362,7 @@ class Run {
     gets: Step[],
     refusal: KvsError,
   ): Promise<void> {
-    // The function may no longer need all of them.
-    if (refusal.status === 404 || refusal.status === 413) return;
+    if (OBSOLETE_STATUSES.includes(refusal.status)) return;
     if (!this.mayReserve) throw refusal;
     if (refusal.status === 403) {
       this.mayReserve = false;
@@ -288,7 +386,7 @@ class Run {
    * run. */
   private async readUnchanged(gets: Step[]): Promise<any[] | undefined> {
     const { logs } = this;
-    if (!logs) return undefined;
+    if (!logs || gets[0]!.isQuery) return undefined;
     const { results, rows } = await this.sender.read(gets, {
       positions: 'items',
     });
@@ -301,7 +399,9 @@ class Run {
    * conflict. */
   private async readChecking(gets: Step[]): Promise<any[]> {
     const checks = this.checks(this.known.keys());
-    const positions = checks.length > CHECKED_ITEMS_MAX ? 'logs' : undefined;
+    // A query has no position in a log, so each later read must check it.
+    const hasQuery = [...checks, ...gets].some(({ isQuery }) => isQuery);
+    const positions = checks.length > CHECKED_ITEMS_MAX && !hasQuery ? 'logs' : undefined;
     try {
       const { results, rows } = await this.sender.read([...checks, ...gets], {
         positions,
@@ -399,6 +499,7 @@ export async function runFunction<R>(
   work: (tx: Transaction) => R,
 ): Promise<Awaited<R>> {
   const { session, scope, timeout } = sender;
+  refuseBypass(session, 'transaction');
   const slots = session.functions;
   const deadline = now() + Math.min(timeout, TIMER_MS_MAX);
   if (!slots.tryAcquire() && !(await slots.wait(deadline, scope))) {

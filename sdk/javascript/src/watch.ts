@@ -8,7 +8,7 @@ import type { IsAny } from './types.js';
 import { Item } from './values.js';
 
 /** A change of an item. */
-export class Change<T = any> extends Item<T> {
+export class Change<T = any, P = T> extends Item<T> {
   /** "touch" means that only expiresAt changed. With `{ after: 'start' }`,
    * "copy" comes first, once per existing item, and then "copied", which has no
    * key. */
@@ -18,6 +18,11 @@ export class Change<T = any> extends Item<T> {
   /** For a transaction with several partition keys or tables: its id, and the
    * number of its changes in this table. */
   readonly transaction?: { id: string; changes: number };
+  /** In a table with keep_previous, what a delete or an expiry has removed. It
+   * has the keys and the value, but no version. */
+  readonly previous?: Item<P>;
+  /** The server could not keep that value, as when its disk was full. */
+  readonly previousLost: boolean;
 
   /** @internal */
   constructor(json: any, schema?: Schema) {
@@ -25,6 +30,11 @@ export class Change<T = any> extends Item<T> {
     this.kind = json.kind;
     this.writtenAt = json.written_at && new Date(json.written_at);
     this.transaction = json.transaction;
+    this.previousLost = json.previous_lost ?? false;
+    if (!json.previous) return;
+    const { key, key_base64, partition_key, partition_key_base64 } = json;
+    const keys = { key, key_base64, partition_key, partition_key_base64 };
+    this.previous = new Item({ ...keys, ...json.previous }, schema);
   }
 }
 
@@ -35,7 +45,7 @@ export type ChangeOf<T> =
   IsAny<T> extends true
     ? Change
     : | (Change<T> & { kind: WithValue })
-      | (Change<undefined> & { kind: Exclude<Change['kind'], WithValue> });
+      | (Change<undefined, T> & { kind: Exclude<Change['kind'], WithValue> });
 
 /** The changes of a table, for `for await`. Changes of the same key arrive in
  * order, each at least once. Waits for the next change and survives failures of
