@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.IntFunction;
 import kvs.client.*;
 
@@ -56,6 +57,41 @@ public final class TestJavaDocuments {
 
     private static List<Object> numbers(List<Item> items) {
         return items.stream().map(item -> item.map().get("n")).toList();
+    }
+
+    private static void queriesOfFunctions() {
+        Table table = newTable(4, 9, n -> Map.of("n", n, "odd", n % 2 == 1));
+        var groups = table.groups(groupBy("$.odd"), statsOf("$.n"));
+        CLIENT.transaction(tx -> {
+            same(List.of(8L, 6L), numbers(tx.list(table, "k", descending(), where("@.odd == false"), limit(2))));
+            same(groups, tx.groups(table, groupBy("$.odd"), statsOf("$.n")));
+            refused("bypass", () -> table.batch().put("a", 1).run());
+            same(9L, CompletableFuture.supplyAsync(() -> table.count()).join());
+            return null;
+        });
+    }
+
+    private static void rules() {
+        Map<String, Object> settings = Map.of("indexes", Map.of("n", "$.n:number"), "unique",
+                Map.of("n", "table"), "check", "@.n > 0", "keep_previous", true);
+        same(CLIENT.createTable("rules", settings).get("id"), CLIENT.createTable("rules", settings).get("id"));
+        Table table = CLIENT.table("rules");
+        table.put("a", Map.of("n", 1));
+        refused("unique", () -> table.put("b", Map.of("n", 1)));
+        refused("check", () -> table.put("b", Map.of("n", 0)));
+        refused("table rules", () -> CLIENT.changeTable("rules", Map.of("check", "@.n > 1")));
+        same("@.n < 2", CLIENT.changeTable("rules", Map.of("check", "@.n < 2")).get("check"));
+        Watch watch = table.watch("");
+        table.delete("a");
+        same(Map.of("n", 1L), watch.next().previous().value());
+    }
+
+    private static void liveWithLimit() {
+        Table table = newTable(4, 4, n -> Map.of("n", n));
+        Live live = table.live(descending(), limit(2));
+        same(List.of(3L, 2L), numbers(live.next().items()));
+        table.delete("k1003");
+        same(List.of(2L, 1L), numbers(live.next().items()));
     }
 
     private static void operators() {
@@ -166,6 +202,9 @@ public final class TestJavaDocuments {
 
     public static void main(String[] args) {
         operators();
+        queriesOfFunctions();
+        rules();
+        liveWithLimit();
         pagesAndStatistics();
         liveQueries();
         aWatchFollowsMorePartitionsThanARequest();

@@ -131,6 +131,7 @@ public final class Batch {
         if ("".equals(key)) {
             throw KvsException.invalid("the idempotencyKey is empty");
         }
+        table.session.refuseBypass();
         List<Object> results = new ArrayList<>();
         if (operations.isEmpty()) {
             return results;

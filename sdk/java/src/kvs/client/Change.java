@@ -12,8 +12,17 @@ import java.util.Map;
  * @param item the item after the change
  * @param writtenAt null for copies
  * @param transaction null unless a transaction with several partition keys or tables has made it
+ * @param previous in a table with keep_previous, what a delete or an expiry has removed, with its
+ * keys and value but no version; otherwise null
+ * @param previousLost the server could not keep that value, as when its disk was full
  */
-public record Change(String kind, Item item, Instant writtenAt, Group transaction) {
+public record Change(String kind, Item item, Instant writtenAt, Group transaction, Item previous,
+        boolean previousLost) {
+    /** Makes a change without a previous value, for example in a test. */
+    public Change(String kind, Item item, Instant writtenAt, Group transaction) {
+        this(kind, item, writtenAt, transaction, null, false);
+    }
+
     /**
      * The changes that one transaction has made in a table.
      *
@@ -28,9 +37,13 @@ public record Change(String kind, Item item, Instant writtenAt, Group transactio
 
     static Change of(Map<String, Object> json, Mapper mapper) {
         Object group = json.get("transaction");
-        return new Change((String) json.get("kind"), Item.of(json, mapper),
-                Item.time(json.get("written_at")),
-                group == null ? null : Group.of(Json.object(group)));
+        Item item = Item.of(json, mapper);
+        Item previous = json.containsKey("previous")
+                ? Item.of(Json.object(json.get("previous")), item.key(), item.partitionKey(), mapper)
+                : null;
+        return new Change((String) json.get("kind"), item, Item.time(json.get("written_at")),
+                group == null ? null : Group.of(Json.object(group)), previous,
+                Boolean.TRUE.equals(json.get("previous_lost")));
     }
 
     /**

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
+import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
@@ -84,9 +86,9 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Runs a function, and commits its writes completely or not at all. If an item that it has read
+     * Runs a function, and commits its writes completely or not at all. If anything that it has read
      * has changed meanwhile, it is called again, so it must have no other effects. If it throws,
-     * nothing is written.
+     * nothing is written. On its thread, other calls of this client on items are refused.
      *
      * @param <T> the type of the result
      * @param function reads and writes with its argument; it may return null
@@ -118,7 +120,7 @@ public final class Client implements AutoCloseable {
      */
     public List<Optional<Item>> read(List<ItemName> items, Option... options) {
         Options given = Options.parse("read", options, Name.TIMEOUT);
-        return new Commit(session, given.timeoutOr(session.timeout), Step.getsOf(items)).read();
+        return new Commit(session, given.timeoutOr(session.timeout), Step.getsOf(items)).read().stream().map(Commit::itemIn).toList();
     }
 
     /**
@@ -139,7 +141,9 @@ public final class Client implements AutoCloseable {
      * @param settings as in POST /v1/tables: partitions, replication_factor, ttl and so on.
      *         "indexes" maps names to the path of the indexed member in JSON values, such as
      *         "/customer" or "/total:number". With the path "", {@link Table#put} specifies the
-     *         values to index. {@link Table#addIndex} has more forms
+     *         values to index. {@link Table#addIndex} has more forms. "unique" maps the names of
+     *         unique indexes to "table" or "partition_key". "check" is a filter that every new
+     *         value must pass. With "keep_previous", changes have {@link Change#previous}
      * @param options ifAbsent: an existing table is no error, whatever its settings are
      * @return the settings in effect
      * @throws KvsException CONFLICT if the table exists with other settings
@@ -151,7 +155,8 @@ public final class Client implements AutoCloseable {
         Map<String, Object> body = new LinkedHashMap<>(settings);
         body.put("name", name);
         if (settings.get("indexes") instanceof Map<?, ?> indexes) {
-            body.put("indexes", indexes.entrySet().stream().map(Client::defineIndex).toList());
+            Object unique = Objects.requireNonNullElse(body.remove("unique"), Map.of());
+            body.put("indexes", defineIndexes(indexes, Json.object(unique)));
         }
         try {
             return Json.object(request("POST", "/v1/tables", body, Option.repeatable()));
@@ -177,6 +182,25 @@ public final class Client implements AutoCloseable {
             boolean isAbsent = e.reason == Reason.NOT_FOUND || e.reason == Reason.ACCESS_DENIED;
             throw isAbsent ? ifAbsent : e;
         }
+    }
+
+    /**
+     * Changes a table. With a "check", it waits until the stored items have passed that, however
+     * long this takes.
+     *
+     * @param name of the table
+     * @param changes as in PATCH /v1/tables/NAME: check, keep_previous, ttl and so on
+     * @return the settings in effect
+     * @throws KvsException CONFLICT with the code "index_refused" if a stored item fails the check.
+     *         The former check then stays
+     */
+    public Map<String, Object> changeTable(String name, Map<String, ?> changes) {
+        Table table = table(name);
+        Map<String, Object> changed = Json.object(request("PATCH", table.path(), changes));
+        if (changes.get("check") instanceof String check && !check.isEmpty()) {
+            return Indexes.waitUntilChecked(table, now -> check.equals(now.get("check")), changed);
+        }
+        return changed;
     }
 
     /**
@@ -229,8 +253,13 @@ public final class Client implements AutoCloseable {
         return "kvs client of " + String.join(", ", session.map.servers.keySet());
     }
 
-    private static Map<String, Object> defineIndex(Map.Entry<?, ?> index) {
-        return Indexes.define(index.getKey(), String.valueOf(index.getValue()));
+    private static List<Map<String, Object>> defineIndexes(Map<?, ?> indexes, Map<?, ?> unique) {
+        if (!indexes.keySet().containsAll(unique.keySet())) {
+            throw KvsException.invalid("unique names an index that is not in indexes");
+        }
+        List<Map<String, Object>> all = new ArrayList<>();
+        indexes.forEach((name, text) -> all.add(Indexes.define(name, String.valueOf(text), unique.get(name))));
+        return all;
     }
 
     private static Reply parseBody(Reply reply) {

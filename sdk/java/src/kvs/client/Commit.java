@@ -19,6 +19,7 @@ final class Commit {
     String key; // the idempotency key; null: a new one
     String reservation;
     boolean reserves; // its items stay reserved
+    boolean isOfFunction;
     String positions; // "items" or "logs": asks where in their logs the results stand
     List<Map<String, Object>> rows = List.of(); // of the response
 
@@ -32,18 +33,20 @@ final class Commit {
         this.steps = steps;
     }
 
-    /** Like {@link #send}, but returns only the items of gets, or throws if one has none. */
-    List<Optional<Item>> read() {
-        List<Optional<Item>> items = new ArrayList<>();
-        for (Object result : send()) {
+    /** Returns the result of a get with its type. */
+    static Optional<Item> itemIn(Object result) {
+        return ((Optional<?>) result).map(Item.class ::cast);
+    }
+
+    /** Like {@link #send}, but throws the error of a result. */
+    List<Object> read() {
+        List<Object> results = send();
+        for (Object result : results) {
             if (result instanceof KvsException error) {
                 throw error;
             }
-            if (result instanceof Optional<?> item) {
-                items.add(item.map(Item.class ::cast));
-            }
         }
-        return items;
+        return results;
     }
 
     /** Returns the results of the operations. */
@@ -76,8 +79,10 @@ final class Commit {
         steps.forEach(step -> body.writeBytes(step.operation().line()));
         request.setBody(new Values.Encoded(body.toByteArray(), "application/x-ndjson"));
         request.name = "transaction";
-        request.table = steps.get(0).table().name;
-        request.routingKey = steps.get(0).operation().routingKey();
+        Step first = steps.stream().filter(s -> !s.isQuery()).findFirst().orElse(steps.get(0));
+        request.table = first.table().name;
+        request.routingKey = first.operation().routingKey();
+        request.isOfFunction = isOfFunction;
         request.isWrite = write != null;
         request.addHeader("KVS-Positions", positions);
         if (write != null && reservation != null) { // a function waits when it reserves, not here
@@ -97,6 +102,10 @@ final class Commit {
         rows = Response.results(reply, steps.size());
         results.clear();
         for (int i = 0; i < rows.size(); i++) {
+            if (rows.get(i).containsKey("groups")) { // sums keep their digits
+                String line = reply.text().lines().toList().get(i);
+                rows.get(i).putAll(Json.object(JsonReader.readExact(line)));
+            }
             results.add(resultOf(steps.get(i), rows.get(i), reply));
         }
         return reply;

@@ -9,7 +9,7 @@ import java.util.function.Predicate;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Defines, adds and drops secondary indexes. */
+/** Defines, adds and drops secondary indexes, and waits for new rules of a table. */
 final class Indexes {
     private static final long FIRST_PAUSE_MS = 20; // between the checks of a new index; it doubles
     private static final long PAUSE_MS_MAX = 1000;
@@ -20,9 +20,12 @@ final class Indexes {
     private Indexes() {}
 
     /** Converts "PATH:TYPE" to an index of the API. */
-    static Map<String, Object> define(Object name, String definition) {
+    static Map<String, Object> define(Object name, String definition, Object unique) {
         Map<String, Object> index = new LinkedHashMap<>();
         index.put("name", name);
+        if (unique != null) {
+            index.put("unique", unique);
+        }
         if (definition.startsWith("$")) {
             Matcher parts = PATHS_AND_TYPES.matcher(definition);
             boolean hasColon = parts.matches();
@@ -45,8 +48,8 @@ final class Indexes {
         return "/indexes/" + Values.escape(Values.keyBytes(index)) + "/items";
     }
 
-    static void add(Table table, String name, String definition) {
-        Map<String, Object> index = define(name, definition);
+    static void add(Table table, String name, String definition, String unique) {
+        Map<String, Object> index = define(name, definition, unique);
         change(table, Map.of("add_indexes", List.of(index)), name, found -> isSame(index, found));
     }
 
@@ -72,8 +75,58 @@ final class Indexes {
         }
     }
 
+    /**
+     * Returns the settings once the stored items have been examined for a new rule, or throws the
+     * reason why it was refused. A server may still describe the table as it was before the rule,
+     * so a refusal that {@code former} has already counts only after a while. That may be null.
+     */
+    static Map<String, Object> waitUntilChecked(
+            Table table, Predicate<Map<String, Object>> hasRule, Map<String, Object> former) {
+        long knownBy = table.deadline();
+        for (long pause = FIRST_PAUSE_MS;; pause = Math.min(PAUSE_MS_MAX, pause * 2)) {
+            Request read = new Request("GET", table.path());
+            read.parser = Indexes::parseSettings;
+            Reply reply = table.session.call(read, table.timeout);
+            if (!reply.isSuccess()) {
+                throw read.error(reply);
+            }
+            Map<String, Object> settings = Json.object(reply.value);
+            if (!settings.containsKey("unchecked_from")) {
+                if (hasRule.test(settings)) {
+                    return settings;
+                }
+                boolean isNew = former == null || !refusalsIn(settings).equals(refusalsIn(former));
+                if (isNew || Clock.now() >= knownBy) {
+                    throw refusal(table, refusalsIn(settings));
+                }
+            }
+            table.session.pool.sleep(pause);
+        }
+    }
+
+    private static List<Map<String, Object>> refusalsIn(Map<String, Object> settings) {
+        return Json.list(settings.getOrDefault("refused_indexes", List.of()));
+    }
+
+    private static KvsException refusal(Table table, List<Map<String, Object>> refusals) {
+        Object reason = refusals.isEmpty() ? "the rule was removed"
+                                           : refusals.get(refusals.size() - 1).get("reason");
+        String message = "table " + table.name + ": " + reason;
+        return new KvsException(KvsException.Reason.CONFLICT, message, "index_refused", null);
+    }
+
+    /** Returns the index with this name in the settings of a table, or null. */
+    static Map<String, Object> find(Map<String, Object> settings, String name) {
+        for (Map<String, Object> index : Json.list(settings.get("indexes"))) {
+            if (name.equals(index.get("name"))) {
+                return index;
+            }
+        }
+        return null;
+    }
+
     static boolean isSame(Map<String, Object> index, Map<String, Object> found) {
-        if (found == null) {
+        if (found == null || !Objects.equals(found.get("unique"), index.get("unique"))) {
             return false;
         }
         Object path = Objects.requireNonNullElse(found.get("path"), "");
@@ -111,11 +164,12 @@ final class Indexes {
     }
 
     private static Reply parseIndex(Reply reply, String name) {
-        for (Map<String, Object> index : Json.list(reply.json().get("indexes"))) {
-            if (name.equals(index.get("name"))) {
-                reply.value = index;
-            }
-        }
+        reply.value = find(reply.json(), name);
+        return reply;
+    }
+
+    private static Reply parseSettings(Reply reply) {
+        reply.value = reply.json();
         return reply;
     }
 }

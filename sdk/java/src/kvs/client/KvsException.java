@@ -32,7 +32,8 @@ public final class KvsException extends RuntimeException {
         LOCK_LOST,
         /**
          * Conflicts with the current state: the table already exists, the value is not a counter,
-         * or a patch does not fit it. The last has the code "patch_failed".
+         * a patch does not fit it (the code "patch_failed"), another item has the same value in a
+         * unique index ("duplicate"), or the value fails the check of its table ("check_failed").
          */
         CONFLICT(409),
         /** A value, batch or response exceeds its limit. */
@@ -98,6 +99,8 @@ public final class KvsException extends RuntimeException {
     public final String condition;
     /** Of a transaction: the operation that failed, counted from 0. Otherwise null. */
     public final Integer operation;
+    /** With the code "duplicate": the name of the unique index. Otherwise null. */
+    public final String index;
     /** The server that was asked last. */
     public final String endpoint;
     /** Identifies the request in the server's log. */
@@ -117,6 +120,7 @@ public final class KvsException extends RuntimeException {
         version = last.version();
         condition = status == 412 && last.problem.get("reason") instanceof String why ? why : null;
         operation = last.operation();
+        index = last.problem.get("index") instanceof String name ? name : null;
         endpoint = last.endpoint;
         requestId = last.headers.getOrDefault("kvs-request-id", "");
         idempotencyKey = key;
@@ -148,6 +152,7 @@ public final class KvsException extends RuntimeException {
         status = cause.status;
         version = cause.version;
         condition = cause.condition;
+        index = cause.index;
         endpoint = cause.endpoint;
         requestId = cause.requestId;
         idempotencyKey = key;

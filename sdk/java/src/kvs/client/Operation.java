@@ -3,9 +3,11 @@ package kvs.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
@@ -13,7 +15,7 @@ import java.util.Optional;
 import kvs.client.Options.Name;
 
 /** An operation on an item, on its own or in a batch. */
-final class Operation {
+sealed class Operation permits Question {
     /** What to do, and the options that are allowed for it. */
     enum Kind {
         GET(Name.PARTITION_KEY, Name.SELECT, Name.WHERE),
@@ -23,7 +25,8 @@ final class Operation {
         DELETE(Name.IF_VERSION, Name.PARTITION_KEY, Name.WHERE),
         TOUCH(Name.TTL, Name.PARTITION_KEY, Name.WHERE),
         ADD(Name.TTL, Name.PARTITION_KEY, Name.WHERE),
-        CHECK(Name.IF_VERSION, Name.IF_ABSENT, Name.IF_PRESENT, Name.WHERE, Name.PARTITION_KEY);
+        CHECK(Name.IF_VERSION, Name.IF_ABSENT, Name.IF_PRESENT, Name.WHERE, Name.PARTITION_KEY),
+        QUERY;
 
         final String text = name().toLowerCase(Locale.ROOT);
         private final Name[] inBatch;
@@ -96,7 +99,19 @@ final class Operation {
     }
 
     boolean onlyReads() {
-        return kind == Kind.GET || kind == Kind.CHECK;
+        return kind == Kind.GET || kind == Kind.CHECK || kind == Kind.QUERY;
+    }
+
+    /** Returns what is equal for operations on the same item of a table. */
+    Object name() {
+        return List.of(ByteBuffer.wrap(routingKey()), ByteBuffer.wrap(keyBytes));
+    }
+
+    /** Returns another operation on the same item. */
+    Operation withKind(Kind other, Option... more) {
+        Options given = other.parse(more);
+        given.partitionKey = options.partitionKey;
+        return new Operation(other, key, given);
     }
 
     /** Whether the API has this operation only in batches. */

@@ -48,6 +48,17 @@ public record Option(String name, Object value) {
     }
 
     /**
+     * Makes {@link Table#addIndex} add a unique index. A write that would repeat a value then fails
+     * with CONFLICT and the code "duplicate".
+     *
+     * @param within "table", or "partition_key" to compare only items with the same one
+     * @return the option
+     */
+    public static Option unique(String within) {
+        return Name.UNIQUE.of(within);
+    }
+
+    /**
      * Makes {@link Table#update} keep nothing of the item, as {@link Table#put} does.
      *
      * @return the option
@@ -177,9 +188,10 @@ public record Option(String name, Object value) {
     }
 
     /**
-     * Sets the size of a {@link Table#page}.
+     * Sets the size of a {@link Table#page}, or limits a {@link Table#live} or a query of a {@link
+     * Transaction} to its first items.
      *
-     * @param items by default 100
+     * @param items for a page, by default 100
      * @return the option
      */
     public static Option limit(int items) {

@@ -48,6 +48,7 @@ final class Options {
         TOKEN_FILE("tokenFile"),
         TRY_TIMEOUT("tryTimeout"),
         TTL("ttl"),
+        UNIQUE("unique"),
         UPSERT("upsert"),
         VALUE("value"),
         VALUES("withoutValues"),
@@ -98,11 +99,12 @@ final class Options {
     boolean descending;
     boolean withValues = true;
     int pageSize = 1000;
-    int limit = 100;
+    Integer limit;
     String cursor = "";
     String before = "";
     String of;
     String groupBy;
+    String unique;
     boolean waitsForIndex = true;
 
     // Waiting, changes and locks
@@ -324,6 +326,9 @@ final class Options {
                 break;
             case TTL:
                 ttl = (String) given;
+                break;
+            case UNIQUE:
+                unique = text(name, given);
                 break;
             case VALUE:
                 value = given;

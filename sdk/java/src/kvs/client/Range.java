@@ -2,14 +2,17 @@
 package kvs.client;
 
 import java.util.ArrayList;
+import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import kvs.client.Values.Query;
 
 /** The items that a list or query selects; see "Pages" in sdk/client/protocol.md. */
 final class Range {
     private static final int LIMIT_MAX = 1000; // items in one response
+    private static final int LIMIT_DEFAULT = 100; // of a page
 
     private final Table table;
     private final String path;
@@ -42,11 +45,12 @@ final class Range {
         if (isBackwards && !options.cursor.isEmpty()) {
             throw KvsException.invalid("give either cursor or before, not both");
         }
+        int limit = Objects.requireNonNullElse(options.limit, LIMIT_DEFAULT);
         List<Item> items = new ArrayList<>();
         Pages<Item> pages = new Pages<>(table, null, options.cursor + options.before);
         Map<String, Object> first = Map.of();
-        while (pages.nextCursor != null && items.size() < options.limit) {
-            int missing = Math.min(LIMIT_MAX, options.limit - items.size());
+        while (pages.nextCursor != null && items.size() < limit) {
+            int missing = Math.min(LIMIT_MAX, limit - items.size());
             pages.source = itemSource(missing, isBackwards ? "before" : "cursor");
             pages.fetchNext();
             first = first.isEmpty() ? pages.last : first;
@@ -72,16 +76,17 @@ final class Range {
 
     /** Without groupBy, the only key is an empty list. */
     Map<Object, Stats> groups() {
-        if (options.of == null && options.groupBy == null) {
-            throw KvsException.invalid("stats needs the option statsOf; or use count");
-        }
         Query query = query().add("count", true)
                               .add("stats", options.of)
                               .add("group_by", options.groupBy);
         var source = new Pages.Source<>(path + query, "cursor", options.partitionKey,
                 page -> Json.list(page.getOrDefault("groups", List.of())));
+        return addUp(new Pages<>(table, source, ""));
+    }
+
+    static Map<Object, Stats> addUp(Iterator<Map<String, Object>> groups) {
         Map<Object, Stats> totals = new LinkedHashMap<>();
-        new Pages<>(table, source, "").forEachRemaining(group -> {
+        groups.forEachRemaining(group -> {
             // The values get the classes that they have in Item.value.
             List<?> by = (List<?>) Json.read(Json.write(group.get("by")));
             Object key = by.size() == 1 ? by.get(0) : by;
@@ -90,8 +95,26 @@ final class Range {
         return totals;
     }
 
+    /** Returns a count as an operation of a transaction, with the statistics of the options. */
+    Question countQuestion() {
+        Query query = bounds().add("index", index).add("count", true);
+        query.add("stats", options.of).add("group_by", options.groupBy);
+        return Question.of(query.parameters, options.partitionKey);
+    }
+
+    /** Returns the items as an operation of a transaction. */
+    Question itemsQuestion() {
+        Query query = bounds().add("index", index).add("select", options.select);
+        query.add("order", options.descending ? "desc" : null).add("limit", options.limit);
+        query.add("values", options.withValues ? null : false);
+        return Question.of(query.parameters, options.partitionKey);
+    }
+
     Live live() {
         Query query = bounds().add("index", index).add("select", options.select);
+        if (options.limit != null) {
+            query.add("limit", options.limit).add("order", options.descending ? "desc" : null);
+        }
         String live = table.path() + "/live" + query.add("values", options.withValues);
         return new Live(table, live, options.partitionKey, options.descending);
     }

@@ -29,6 +29,7 @@ final class Request {
     boolean isKeyed; // it has an idempotency key, or gets one before the first attempt
     String key;
     String name; // what errors call it; null: its verb and path
+    boolean isOfFunction; // a Transaction sends it
     boolean isHarmlessTwice; // even without a key
     boolean doubt; // an attempt, or an earlier call with the same key, may have been applied
     boolean isApplied; // a server has said that an attempt was applied, but not with what result

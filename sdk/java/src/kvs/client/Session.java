@@ -29,6 +29,8 @@ final class Session {
     private final Token token;
     private final MapLoader loader;
     private final Retry.Budget budget;
+    /** Has a value while the thread runs a function of a transaction. */
+    final ThreadLocal<Transaction> running = new ThreadLocal<>();
     private final String keyStem = newKeyStem();
     private final AtomicLong keyNumber = new AtomicLong();
 
@@ -48,6 +50,15 @@ final class Session {
         return Clock.now() + Math.min(callTimeout, TIMEOUT_MS_MAX);
     }
 
+    /** Throws if this thread runs a function, which must not use items without its Transaction. */
+    void refuseBypass() {
+        if (running.get() != null) {
+            throw KvsException.invalid("this call would bypass the running transaction. Use the "
+                    + "function's argument, as in tx.get(table, key) or tx.count(table). For a "
+                    + "call that must not be a part of the transaction, use another client");
+        }
+    }
+
     /** Sends a request until it succeeds or fails permanently, and returns the last reply. */
     Reply call(Request request, long callTimeout) {
         return call(request, callTimeout, deadline(callTimeout) + request.waitMs + request.queueMs);
@@ -55,6 +66,9 @@ final class Session {
 
     /** The same for a request of a call that has already used a part of its timeout. */
     Reply call(Request request, long callTimeout, long deadline) {
+        if (request.table != null && !request.isOfFunction) {
+            refuseBypass();
+        }
         long waitUntil = Clock.now() + request.waitMs;
         long attemptTimeout = attemptTimeout(callTimeout) + request.queueMs;
         Retry retry = new Retry(budget, deadline);

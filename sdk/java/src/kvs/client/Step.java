@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import java.nio.ByteBuffer;
 import java.util.List;
 import kvs.client.Operation.Kind;
 
@@ -23,15 +22,16 @@ record Step(Table table, Operation operation) {
 
     /** Returns what is equal for operations on the same item. */
     Object name() {
-        return List.of(table.name, ByteBuffer.wrap(operation.routingKey()),
-                ByteBuffer.wrap(operation.keyBytes));
+        return List.of(table.name, operation.name());
+    }
+
+    boolean isQuery() {
+        return operation.kind == Kind.QUERY;
     }
 
     /** Returns another operation on the same item. */
     Step withKind(Kind kind, Option... more) {
-        Options options = kind.parse(more);
-        options.partitionKey = operation.options.partitionKey;
-        return new Step(table, new Operation(kind, operation.key, options));
+        return new Step(table, operation.withKind(kind, more));
     }
 
     @Override

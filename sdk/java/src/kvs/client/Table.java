@@ -336,7 +336,7 @@ public final class Table {
      * @return their count, and its sum, min, max and average
      */
     public Stats stats(Option... more) {
-        return stats(new Range(this, null, rangeOptions("stats", more, Name.OF)));
+        return stats(new Range(this, null, statsOptions(more)).groups());
     }
 
     /**
@@ -347,8 +347,7 @@ public final class Table {
      * @return their count, and its sum, min, max and average
      */
     public Stats stats(String index, Option... more) {
-        return stats(new Range(
-                this, Objects.requireNonNullElse(index, ""), rangeOptions("stats", more, Name.OF)));
+        return stats(new Range(this, Objects.requireNonNullElse(index, ""), statsOptions(more)).groups());
     }
 
     /**
@@ -377,7 +376,8 @@ public final class Table {
      * Follows the result of a {@link #list}.
      * The client keeps the whole result in memory.
      *
-     * @param more prefix, start, end, descending, where, select, partitionKey, withoutValues
+     * @param more prefix, start, end, descending, where, select, partitionKey, withoutValues, and
+     *         limit, which is at most 100
      * @return the first result, and another whenever that changes
      */
     public Live live(Option... more) {
@@ -402,13 +402,17 @@ public final class Table {
      * @param index its name
      * @param definition the members to index, and after a colon their types, by default string:
      *         "$.customer", "$.tags[*]", "$.status,$.total:string,number"
-     * @param more withoutWaiting
+     * @param more unique, withoutWaiting
+     * @throws KvsException CONFLICT with the code "index_refused" if stored items do not fit it
      */
     public void addIndex(String index, String definition, Option... more) {
-        Options options = Options.parse("addIndex", more, Name.WAIT);
-        Indexes.add(this, index, definition);
+        Options options = Options.parse("addIndex", more, Name.UNIQUE, Name.WAIT);
+        Indexes.add(this, index, definition, options.unique);
         if (options.waitsForIndex) {
             Indexes.waitUntilBuilt(this, index);
+        }
+        if (options.waitsForIndex && options.unique != null) {
+            Indexes.waitUntilChecked(this, now -> Indexes.find(now, index) != null, null);
         }
     }
 
@@ -496,14 +500,22 @@ public final class Table {
                 Name.PARTITION_KEY, Name.VALUES);
     }
 
-    private static Options rangeOptions(String method, Option[] given, Name... more) {
+    static Options rangeOptions(String method, Option[] given, Name... more) {
         var range = Stream.of(Name.EQ, Name.ANY_OF, Name.PREFIX, Name.START, Name.END, Name.WHERE,
                 Name.PARTITION_KEY);
         return Options.parse(
                 method, given, Stream.concat(range, Stream.of(more)).toArray(Name[] ::new));
     }
 
-    private static Options groupOptions(Option[] given) {
+    static Options statsOptions(Option[] given) {
+        Options options = rangeOptions("stats", given, Name.OF);
+        if (options.of == null) {
+            throw KvsException.invalid("stats needs the option statsOf; or use count");
+        }
+        return options;
+    }
+
+    static Options groupOptions(Option[] given) {
         Options options = rangeOptions("groups", given, Name.GROUP_BY, Name.OF);
         if (options.groupBy == null) {
             throw KvsException.invalid("groups needs the option groupBy; or use stats");
@@ -512,11 +524,11 @@ public final class Table {
     }
 
     private static Options liveOptions(Option[] given) {
-        return rangeOptions("live", given, Name.ORDER, Name.SELECT, Name.VALUES);
+        return rangeOptions("live", given, Name.ORDER, Name.SELECT, Name.VALUES, Name.PAGE_LIMIT);
     }
 
-    private static Stats stats(Range range) {
-        return range.groups().getOrDefault(List.of(), Stats.NONE);
+    static Stats stats(Map<Object, Stats> groups) {
+        return groups.getOrDefault(List.of(), Stats.NONE);
     }
 
     private Optional<Item> get(Operation get) {

@@ -8,6 +8,7 @@ import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
@@ -27,14 +28,17 @@ import kvs.client.Options.Name;
 public final class Transaction extends Writes<Transaction> {
     private static final int CHECKED_ITEMS_MAX = 15; // up to so many, a read checks all known ones
     private static final long HELD_PAUSE_MS = 20; // in case a server refuses to let a function wait
+    // If reading ahead gets one of these, the function may no longer need the cause.
+    private static final Set<Integer> OBSOLETE_STATUSES = Set.of(400, 404, 409, 413);
 
     // See "Transactions" in sdk/client/protocol.md. The keys of the maps come from Step.name.
     private final Session session;
     private final long timeout;
-    // A get for each item that this run or an earlier one has used.
+    // A get for each item that this run or an earlier one has used, and each such query.
     private final Map<Object, Step> named = new LinkedHashMap<>();
     // These items are of one moment. The function has seen those in `used`.
-    private final Map<Object, Optional<Item>> known = new LinkedHashMap<>();
+    // Each value is an Optional<Item>, or the Question.Result of a query.
+    private final Map<Object, Object> known = new LinkedHashMap<>();
     private final Set<Object> used = new LinkedHashSet<>();
     private final List<Step> writes = new ArrayList<>();
     private final Map<Object, Step> lastChanges = new HashMap<>();
@@ -105,6 +109,134 @@ public final class Transaction extends Writes<Transaction> {
         });
     }
 
+    /**
+     * Returns the items of {@link Table#list}, as {@link #query} does.
+     *
+     * @param table of the items
+     * @param prefix of the keys; "" for all
+     * @param more start, end, descending, where, select, partitionKey, withoutValues, limit
+     * @return all items, or the first ones
+     */
+    public List<Item> list(Table table, String prefix, Option... more) {
+        Options options = Options.parse("list", more, Name.START, Name.END, Name.ORDER, Name.WHERE,
+                Name.SELECT, Name.PARTITION_KEY, Name.VALUES, Name.PAGE_LIMIT);
+        options.prefix = prefix.isEmpty() ? null : prefix;
+        return items(table, null, options);
+    }
+
+    /**
+     * Returns the items of {@link Table#query}. They are of the same moment as the gets, and the
+     * function commits only if the result is still the same. It is refused after the function's own
+     * write to that table, and fails with TOO_LARGE beyond 1,000 items or 10,000 examined entries.
+     *
+     * @param table of the items
+     * @param index its name
+     * @param more eq, anyOf, prefix, and those of {@link #list}
+     * @return all items, or the first ones
+     */
+    public List<Item> query(Table table, String index, Option... more) {
+        Options options = Table.rangeOptions("query", more, Name.ORDER, Name.SELECT, Name.VALUES, Name.PAGE_LIMIT);
+        return items(table, Objects.requireNonNullElse(index, ""), options);
+    }
+
+    /**
+     * Counts the items of a {@link #list}. The function commits only if their number is still the
+     * same.
+     *
+     * @param table of the items
+     * @param more those of {@link Table#count(Option...)}
+     * @return their number
+     */
+    public long count(Table table, Option... more) {
+        return (Long) summary(table, null, Table.rangeOptions("count", more)).get("count");
+    }
+
+    /**
+     * Counts the items of a {@link #query}.
+     *
+     * @param table of the items
+     * @param index its name
+     * @param more those of {@link Table#count(String, Option...)}
+     * @return their number
+     */
+    public long count(Table table, String index, Option... more) {
+        return (Long) summary(table, Objects.requireNonNullElse(index, ""), Table.rangeOptions("count", more)).get("count");
+    }
+
+    /**
+     * Describes one member of the items of a {@link #list}. The function commits only if the result
+     * is still the same.
+     *
+     * @param table of the items
+     * @param more those of {@link Table#stats(Option...)}
+     * @return their count, and its sum, min, max and average
+     */
+    public Stats stats(Table table, Option... more) {
+        return Table.stats(groupsIn(summary(table, null, Table.statsOptions(more))));
+    }
+
+    /**
+     * Describes one member of the items of a {@link #query}.
+     *
+     * @param table of the items
+     * @param index its name
+     * @param more those of {@link Table#stats(String, Option...)}
+     * @return their count, and its sum, min, max and average
+     */
+    public Stats stats(Table table, String index, Option... more) {
+        return Table.stats(groupsIn(summary(table, Objects.requireNonNullElse(index, ""), Table.statsOptions(more))));
+    }
+
+    /**
+     * Divides the items of a {@link #list} into groups, and describes each. The function commits
+     * only if the result is still the same.
+     *
+     * @param table of the items
+     * @param more those of {@link Table#groups(Option...)}
+     * @return the Stats by the value of the path; with several paths, by a List of values
+     */
+    public Map<Object, Stats> groups(Table table, Option... more) {
+        return groupsIn(summary(table, null, Table.groupOptions(more)));
+    }
+
+    /**
+     * Divides the items of a {@link #query} into groups, and describes each.
+     *
+     * @param table of the items
+     * @param index its name
+     * @param more those of {@link Table#groups(String, Option...)}
+     * @return the Stats by the value of the path; with several paths, by a List of values
+     */
+    public Map<Object, Stats> groups(Table table, String index, Option... more) {
+        return groupsIn(summary(table, Objects.requireNonNullElse(index, ""), Table.groupOptions(more)));
+    }
+
+    private List<Item> items(Table table, String index, Options options) {
+        Step query = new Step(table, new Range(table, index, options).itemsQuestion());
+        return Pages.listOf("items", row -> Item.of(row, table.mapper)).apply(call(() -> ask(query)));
+    }
+
+    private Map<String, Object> summary(Table table, String index, Options options) {
+        Step query = new Step(table, new Range(table, index, options).countQuestion());
+        return call(() -> ask(query));
+    }
+
+    private static Map<Object, Stats> groupsIn(Map<String, Object> page) {
+        return Range.addUp(Json.list(page.get("groups")).iterator());
+    }
+
+    private Map<String, Object> ask(Step query) {
+        String table = query.table().name;
+        if (writes.stream().anyMatch(w -> w.table().name.equals(table) && !w.operation().onlyReads())) {
+            throw KvsException.invalid("transaction: a query would not see the function's own writes to "
+                    + table + ". Query the table before you write to it");
+        }
+        note(query);
+        fetch(known.containsKey(query.name()) ? List.of() : List.of(query.name()));
+        used.add(query.name());
+        return ((Question.Result) known.get(query.name())).page();
+    }
+
     private void replace(Step get, Item old, Object value, Options options) {
         boolean hasOwnTtl = options.ttl != null;
         Operation put = Update.replacing(get.table(), old, get.operation().key, value, options);
@@ -145,6 +277,7 @@ public final class Transaction extends Writes<Transaction> {
     }
 
     static <T> T run(Session session, long timeout, Function<Transaction, T> function) {
+        session.refuseBypass();
         List<Step> earlier = List.of();
         boolean mayReserve = true;
         long giveUpAt = Long.MAX_VALUE;
@@ -176,9 +309,11 @@ public final class Transaction extends Writes<Transaction> {
 
     private <T> T execute(Function<Transaction, T> function) {
         T result;
+        session.running.set(this);
         try {
             result = function.apply(this);
         } finally {
+            session.running.remove();
             isOver = true;
         }
         if (runningCount.get() > 0) {
@@ -201,7 +336,7 @@ public final class Transaction extends Writes<Transaction> {
 
     /** Reads and reserves the items of earlier runs. */
     private void readAhead(List<Step> gets) {
-        Commit read = new Commit(session, timeout, gets);
+        Commit read = request(timeout, gets);
         if (mayReserve) {
             read.reserves = true;
             read.reservation = reservation;
@@ -212,7 +347,7 @@ public final class Transaction extends Writes<Transaction> {
         try {
             results = read.send();
         } catch (KvsException e) {
-            if (!Set.of(403, 404, 413).contains(e.status) && !"held".equals(e.code)) {
+            if (e.status != 403 && !OBSOLETE_STATUSES.contains(e.status) && !"held".equals(e.code)) {
                 throw e;
             }
             reserved.clear();
@@ -221,15 +356,15 @@ public final class Transaction extends Writes<Transaction> {
         }
         for (int i = 0; i < gets.size(); i++) {
             note(gets.get(i));
-            if (results.get(i) instanceof Optional<?> item) {
-                known.put(gets.get(i).name(), item.map(Item.class ::cast));
+            if (!(results.get(i) instanceof KvsException)) {
+                known.put(gets.get(i).name(), results.get(i));
             }
         }
     }
 
     private void doWithoutReservation(List<Step> gets, KvsException refusal) {
-        if (refusal.status == 404 || refusal.status == 413) {
-            return; // the function may no longer need all of them
+        if (OBSOLETE_STATUSES.contains(refusal.status)) {
+            return;
         }
         if (!mayReserve) {
             throw refusal;
@@ -261,20 +396,20 @@ public final class Transaction extends Writes<Transaction> {
             return;
         }
         List<Step> gets = names.stream().map(named::get).toList();
-        List<Optional<Item>> items = readUnchanged(gets).orElseGet(() -> readChecking(gets));
+        List<Object> items = readUnchanged(gets).orElseGet(() -> readChecking(gets));
         for (int i = 0; i < names.size(); i++) {
             known.put(names.get(i), items.get(i));
         }
     }
 
     /** Returns the items if all of them were the same at the moment of this run. */
-    private Optional<List<Optional<Item>>> readUnchanged(List<Step> gets) {
-        if (logs.isEmpty()) {
+    private Optional<List<Object>> readUnchanged(List<Step> gets) {
+        if (logs.isEmpty() || gets.get(0).isQuery()) {
             return Optional.empty();
         }
-        Commit read = new Commit(session, timeout, gets);
+        Commit read = request(timeout, gets);
         read.positions = "items";
-        List<Optional<Item>> items = read.read();
+        List<Object> items = read.read();
         return read.rows.stream().allMatch(this::isUnchanged) ? Optional.of(items)
                                                               : Optional.empty();
     }
@@ -285,15 +420,17 @@ public final class Transaction extends Writes<Transaction> {
     }
 
     /** Moves the moment of this run to the present, unless there is a conflict. */
-    private List<Optional<Item>> readChecking(List<Step> gets) {
+    private List<Object> readChecking(List<Step> gets) {
         List<Step> steps = checks(known.keySet());
         steps.addAll(gets);
-        Commit read = new Commit(session, timeout, steps);
-        read.positions = known.size() > CHECKED_ITEMS_MAX ? "logs" : null;
+        Commit read = request(timeout, steps);
+        // A query has no position in a log, so each later read must check it.
+        boolean hasQuery = steps.stream().anyMatch(Step::isQuery);
+        read.positions = known.size() > CHECKED_ITEMS_MAX && !hasQuery ? "logs" : null;
         try {
-            List<Optional<Item>> items = read.read();
+            List<Object> results = read.read();
             logs = Json.object(read.rows.get(0).getOrDefault("logs", Map.of()));
-            return items;
+            return results.subList(known.size(), results.size());
         } catch (KvsException e) {
             if (e.reason != Reason.CONDITION_FAILED) {
                 throw e;
@@ -306,7 +443,7 @@ public final class Transaction extends Writes<Transaction> {
     private Optional<Item> itemOf(Object name) {
         Step write = lastChanges.get(name);
         if (write == null) {
-            return known.get(name);
+            return Commit.itemIn(known.get(name));
         }
         Operation put = write.operation();
         if (put.kind == Kind.DELETE) {
@@ -324,7 +461,7 @@ public final class Transaction extends Writes<Transaction> {
     private void commit() {
         List<Step> steps = checks(used);
         steps.addAll(writes);
-        Commit commit = new Commit(session, timeout, steps);
+        Commit commit = request(timeout, steps);
         if (used.isEmpty()) { // under a reservation, a collision would fail the function's own
                               // check
             release();
@@ -359,7 +496,7 @@ public final class Transaction extends Writes<Transaction> {
 
     private boolean readsHold() {
         try {
-            new Commit(session, timeout, checks(used)).send();
+            request(timeout, checks(used)).send();
             return true;
         } catch (KvsException e) {
             if (e.reason != Reason.CONDITION_FAILED) {
@@ -374,7 +511,7 @@ public final class Transaction extends Writes<Transaction> {
         List<Step> checks = new ArrayList<>();
         reserved.values().forEach(get -> checks.add(get.withKind(Kind.CHECK, Option.ifPresent())));
         reserved.clear();
-        Commit release = new Commit(session, Math.min(timeout, Commit.RESERVE_MS), checks);
+        Commit release = request(Math.min(timeout, Commit.RESERVE_MS), checks);
         release.reservation = reservation;
         boolean wasInterrupted = Thread.interrupted();
         try {
@@ -391,11 +528,19 @@ public final class Transaction extends Writes<Transaction> {
     private List<Step> checks(Collection<Object> names) {
         List<Step> checks = new ArrayList<>();
         for (Object name : names) {
-            Optional<String> version = known.get(name).map(Item::version);
+            Optional<String> version = known.get(name) instanceof Question.Result result
+                    ? Optional.of(result.version())
+                    : Commit.itemIn(known.get(name)).map(Item::version);
             Option condition = version.map(Option::ifVersion).orElse(Option.ifAbsent());
             checks.add(named.get(name).withKind(Kind.CHECK, condition));
         }
         return checks;
+    }
+
+    private Commit request(long requestTimeout, List<Step> steps) {
+        Commit request = new Commit(session, requestTimeout, steps);
+        request.isOfFunction = true;
+        return request;
     }
 
     private static KvsException conflict(String detail) {

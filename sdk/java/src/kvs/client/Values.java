@@ -10,11 +10,14 @@ import java.time.format.DateTimeFormatter;
 import java.time.format.DateTimeFormatterBuilder;
 import java.time.temporal.ChronoField;
 import java.time.temporal.Temporal;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Base64;
 import java.util.Calendar;
 import java.util.Date;
 import java.util.HexFormat;
+import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 
@@ -42,13 +45,16 @@ public final class Values {
 
     /** The parameters of a path: "?a=b&amp;c=d". */
     static final class Query {
+        final Map<String, List<byte[]>> parameters = new LinkedHashMap<>();
         private final StringBuilder text = new StringBuilder();
 
         /** Adds a parameter, unless its value is null. */
         Query add(String name, Object value) {
             if (value != null) {
                 text.append(text.length() == 0 ? '?' : '&').append(name).append('=');
-                text.append(escape(value instanceof byte[] bytes ? bytes : bytesOf(value)));
+                byte[] data = value instanceof byte[] bytes ? bytes : bytesOf(value);
+                text.append(escape(data));
+                parameters.computeIfAbsent(name, first -> new ArrayList<>()).add(data);
             }
             return this;
         }
