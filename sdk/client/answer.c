@@ -71,6 +71,7 @@ static void read_problem(struct record *rec, struct kvs_result *r, struct kvs_sl
     r->problem = member(rec, o, "code");
     r->detail = detail_of(rec, o);
     r->reason = json_is_string(json_object_get(o, "reason")) ? member(rec, o, "reason") : NULL;
+    r->index = json_is_string(json_object_get(o, "index")) ? member(rec, o, "index") : NULL;
     r->retry_after_ms = after < 0 || after > 3600000 ? 0 : (uint64_t)after;
     if (json_is_integer(json_object_get(o, "operation"))) {
         r->has_operation = 1;
@@ -236,6 +237,27 @@ static int read_transaction(struct record *rec, struct kvs_json_reader *r, struc
     return more < 0 ? KVS_EPEER : 0;
 }
 
+/* Reads the member "previous" of a change, whose value becomes that of the item. */
+static int read_previous(struct record *rec, struct answer *a, struct kvs_json_reader *r,
+                         struct kvs_item *item)
+{
+    struct kvs_json_value v;
+    struct kvs_slice name;
+    uint32_t n = 0;
+    int more, rc = 0;
+
+    if (kvs_json_read(r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
+        return KVS_EPEER;
+    }
+    while (rc == 0 && (more = kvs_json_member(r, &n, &name)) > 0) {
+        if (kvs_json_read(r, &v) != 0 || kvs_json_skip(r, &v) != 0) {
+            return KVS_EPEER;
+        }
+        rc = item_member(rec, a, item, name, &v);
+    }
+    return rc == 0 && more < 0 ? KVS_EPEER : rc;
+}
+
 /* Reads the members of an object whose opening bracket was already read. */
 static int read_item(struct record *rec, struct answer *a, struct kvs_json_reader *r,
                      struct kvs_item *item)
@@ -255,6 +277,10 @@ static int read_item(struct record *rec, struct answer *a, struct kvs_json_reade
         }
         if (item->change != 0 && kvs_slice_eq_str(name, "transaction")) {
             rc = read_transaction(rec, r, item);
+            continue;
+        }
+        if (item->change != 0 && kvs_slice_eq_str(name, "previous")) {
+            rc = read_previous(rec, a, r, item);
             continue;
         }
         rc = kvs_json_read(r, &v) != 0 ? KVS_EPEER : item_member(rec, a, item, name, &v);
@@ -428,7 +454,7 @@ static int line_member(struct record *rec, struct answer *a, struct kvs_result *
         return read_item(rec, a, reader, &r->item);
     }
     begin = reader->at - 1;
-    if (kvs_json_skip(reader, &v) != 0) {
+    if (kvs_json_skip_document(reader, &v) != 0) { /* the items of a query may have selections */
         return KVS_EPEER;
     }
     if (v.type == KVS_JSON_OBJECT && kvs_slice_eq_str(name, "problem")) {

@@ -322,7 +322,11 @@ void call_start(struct call *call, int rc)
     if (call->retry.write && !call->retry.keyed) {
         call->flags |= CALL_FRESH;
     }
-    if (rc != 0 || call->no_memory) {
+    if (rc == 0 && c->is_in_function &&
+        (call->flags & (CALL_ITEMS | CALL_UNQUEUED)) == CALL_ITEMS) {
+        call->record->r.problem = "malformed";
+        refuse(call, KVS_EINVAL, CALL_BYPASSES);
+    } else if (rc != 0 || call->no_memory) {
         const char *detail = call->record->r.detail;
 
         rc = rc == 0 ? KVS_ENOMEM : rc;

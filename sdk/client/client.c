@@ -270,6 +270,7 @@ static uint64_t due_ns(const struct kvs_client *c)
 void client_turn(struct kvs_client *c, int timeout_ms)
 {
     uint32_t generation = c->generation;
+    int is_in_function = c->is_in_function;
     uint64_t due, now;
 
     process_check_fork(c);
@@ -287,6 +288,7 @@ void client_turn(struct kvs_client *c, int timeout_ms)
         timeout_ms = timeout_ms < 0 || ms < (uint64_t)timeout_ms ? (int)ms : timeout_ms;
     }
     c->turning = 1;
+    c->is_in_function = 0;
     wire_turn(c, timeout_ms);
     process_check_interrupt(c);
     follow_check(c, wire_now_ms());
@@ -297,6 +299,7 @@ void client_turn(struct kvs_client *c, int timeout_ms)
     process_check_fork(c); /* a callback may have forked */
     mux_flush(c);          /* sends the calls that callbacks have started, and replies to PINGs */
     c->turning = 0;
+    c->is_in_function = is_in_function;
     if (c->polled) {
         wire_wake(c, due_ns(c));
     }

@@ -240,6 +240,11 @@ struct call *call_new(struct kvs_client *c, uint64_t timeout_ms, kvs_done_fn don
  * number is not limited. */
 struct call *call_new_inner(struct kvs_client *c, uint64_t timeout_ms, kvs_done_fn done, void *arg,
                             int *ret_code);
+/* Why a function must not use items without its kvs_tx. */
+#define CALL_BYPASSES                                                                              \
+    "this call would bypass the running transaction. Use the function's argument, as in "          \
+    "kvs_tx_get or kvs_tx_count. For a call that must not be a part of the transaction, use "      \
+    "another client"
 void call_header(struct call *call, const char *name, const char *value);
 /* Sets sent_headers. */
 void call_headers_of_try(struct call *call);
@@ -511,6 +516,7 @@ struct kvs_client {
     uint32_t generation;    /* process_generation of the process that uses it */
     atomic_int interrupted; /* set by kvs_client_interrupt, until it has ended a call */
     int shields;            /* calls that start now get is_shielded */
+    int is_in_function;     /* the caller is the function of a transaction, and not a callback */
     uint64_t random, key_number;
     char key_stem[12]; /* the end of its serial keys */
     uint32_t polled;   /* the user polls the descriptor, so the timer must be set */
@@ -591,6 +597,9 @@ void dots_avoid(struct call *call);
  * single_start. */
 void line_write(struct kvs_buf *b, const char *table, const struct kvs_op *op,
                 struct kvs_slice kept_indexes);
+/* Appends the beginning of the line of a query, which lacks its condition and its end. */
+struct page_ask;
+void line_write_query(struct kvs_buf *b, const struct page_ask *ask);
 /* Sets the idempotency key of a call, or creates one. */
 void call_key(struct call *call, const char *idempotency_key);
 /* Runs an operation that the API has only in batches, such as touch. Sends a batch with this single
@@ -622,6 +631,8 @@ struct page_ask {
 int page_start(struct kvs_client *c, const struct page_ask *ask, kvs_done_fn done, void *arg,
                struct call **ret_call);
 struct kvs_result *page_run(struct kvs_client *c, const struct page_ask *ask);
+/* Checks what is asked. Returns 0, or KVS_EINVAL and stores the reason in rec. */
+int page_check(struct record *rec, const struct page_ask *ask);
 /* Whether the server has come closer to the end of the range with this page. */
 int page_has_progress(const struct kvs_result *page);
 /* The error for a server that keeps sending pages without progress. */

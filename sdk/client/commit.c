@@ -34,7 +34,8 @@ void commit_add(struct commit *m, const char *table, const struct kvs_op *op)
 {
     const char only_reads = (char)op_only_reads(op);
 
-    if (m->table == NULL) {
+    if (!m->has_item) {
+        m->has_item = 1;
         m->table = table;
         m->partition_key = op->partition_key.ptr != NULL ? op->partition_key : op->key;
     }
@@ -46,9 +47,26 @@ void commit_add(struct commit *m, const char *table, const struct kvs_op *op)
     line_write(&m->lines, table, op, kvs_slice(NULL, 0));
 }
 
-void commit_append(struct commit *m, const struct commit *more)
+void commit_add_query(struct commit *m, const char *table, struct kvs_slice partition_key,
+                      struct kvs_slice line, const char *if_version)
 {
     if (m->table == NULL) {
+        m->table = table;
+        m->partition_key = partition_key;
+    }
+    m->has_query = 1;
+    kvs_buf_append(&m->only_reads, "\1", 1);
+    kvs_buf_append(&m->lines, line.ptr, line.len);
+    if (if_version != NULL) {
+        kvs_json_text(&m->lines, "if_version", if_version);
+    }
+    kvs_buf_append_str(&m->lines, "}\n");
+}
+
+void commit_append(struct commit *m, const struct commit *more)
+{
+    if (!m->has_item && more->has_item) {
+        m->has_item = 1;
         m->table = more->table;
         m->partition_key = more->partition_key;
     }

@@ -11,10 +11,11 @@
 
 struct commit {
     struct kvs_buf lines;
-    struct kvs_buf only_reads; /* a byte for each operation: whether it is a get or a check */
-    /* Of the first operation, whose leader gets the request. They are borrowed. */
+    struct kvs_buf only_reads; /* a byte for each operation: whether it changes nothing */
+    /* Of the first item, or else of the first query. Its leader gets the request. They are borrowed. */
     const char *table;
     struct kvs_slice partition_key;
+    uint32_t has_item, has_query;
     uint32_t is_write;
     uint32_t acks;               /* of the first write */
     const char *idempotency_key; /* NULL: a new one */
@@ -32,6 +33,9 @@ void commit_init(struct commit *m, uint64_t timeout_ms);
 void commit_fini(struct commit *m);
 /* Appends an operation that op_check has accepted. */
 void commit_add(struct commit *m, const char *table, const struct kvs_op *op);
+/* Appends a query. `line` is from line_write_query, and if_version may be NULL. */
+void commit_add_query(struct commit *m, const char *table, struct kvs_slice partition_key,
+                      struct kvs_slice line, const char *if_version);
 void commit_append(struct commit *m, const struct commit *more);
 /* Sends it and waits. The result is never NULL. */
 struct kvs_result *commit_run(struct kvs_client *c, const struct commit *m);

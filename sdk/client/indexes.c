@@ -8,6 +8,7 @@
 
 #define FIRST_PAUSE_MS 20u /* between the checks of a new index; it doubles each time */
 #define PAUSE_MS_MAX   1000u
+#define UNIQUE_FLAGS   (KVS_ADD_INDEX_UNIQUE | KVS_ADD_INDEX_UNIQUE_IN_PARTITION_KEY)
 
 static const char *text_of(const json_t *o, const char *name)
 {
@@ -17,7 +18,7 @@ static const char *text_of(const json_t *o, const char *name)
 }
 
 /* Converts "PATH:TYPE" to an index of the API. Returns NULL if a text is not UTF-8. */
-static json_t *index_define(const char *name, const char *definition)
+static json_t *index_define(const char *name, const char *definition, uint32_t flags)
 {
     const char *colon = *definition == '$' ? strrchr(definition, ':') : strchr(definition, ':');
     json_t *index;
@@ -33,6 +34,14 @@ static json_t *index_define(const char *name, const char *definition)
     if (len == 0) {
         (void)json_object_del(index, "path");
     }
+    if ((flags & UNIQUE_FLAGS) != 0) {
+        const char *within = (flags & KVS_ADD_INDEX_UNIQUE) != 0 ? "table" : "partition_key";
+
+        if (json_object_set_new(index, "unique", json_string(within)) != 0) {
+            json_decref(index);
+            return NULL;
+        }
+    }
     return index;
 }
 
@@ -42,7 +51,8 @@ static int index_same(const json_t *wanted, const json_t *found)
     if (wanted == NULL || found == NULL) {
         return wanted == found;
     }
-    if (strcmp(text_of(wanted, "path"), text_of(found, "path")) != 0) {
+    if (strcmp(text_of(wanted, "path"), text_of(found, "path")) != 0 ||
+        strcmp(text_of(wanted, "unique"), text_of(found, "unique")) != 0) {
         return 0;
     }
     if (*text_of(wanted, "type") == '\0') {
@@ -141,10 +151,45 @@ static struct kvs_result *wait_until_built(struct kvs_client *c, const char *tab
     }
 }
 
+/* Returns NULL once the stored items have been examined and the table still has the index, or else
+ * an error. */
+static struct kvs_result *wait_until_checked(struct kvs_client *c, const char *table,
+                                             const char *name)
+{
+    for (uint64_t pause_ms = FIRST_PAUSE_MS;;
+         pause_ms = pause_ms * 2 < PAUSE_MS_MAX ? pause_ms * 2 : PAUSE_MS_MAX) {
+        struct kvs_result *r;
+        json_t *settings;
+        int is_checked;
+
+        if (ask_of_table(c, table, &(struct kvs_ask){.verb = "GET"}, &r) != 0) {
+            return r;
+        }
+        settings = json_loadb(r->body.ptr, r->body.len, 0, NULL);
+        is_checked = json_object_get(settings, "unchecked_from") == NULL;
+        if (is_checked && table_has(r->body, name, NULL)) {
+            const json_t *refusals = json_object_get(settings, "refused_indexes");
+            const json_t *last = json_array_get(refusals, json_array_size(refusals) - 1);
+
+            kvs_result_free(r);
+            r = result_refusal(KVS_ECONFLICT, "index_refused",
+                               last != NULL ? text_of(last, "reason") : "the index was dropped");
+            json_decref(settings);
+            return r;
+        }
+        json_decref(settings);
+        kvs_result_free(r);
+        if (is_checked) {
+            return NULL;
+        }
+        client_pause(c, pause_ms);
+    }
+}
+
 int kvs_table_add_index(struct kvs_client *c, const char *table, const char *name,
                         const char *definition, uint32_t flags, struct kvs_result **ret_result)
 {
-    json_t *index = definition == NULL ? NULL : index_define(name, definition);
+    json_t *index = definition == NULL ? NULL : index_define(name, definition, flags);
     struct kvs_result *r;
     int rc;
 
@@ -157,6 +202,9 @@ int kvs_table_add_index(struct kvs_client *c, const char *table, const char *nam
     if (r->code == 0 && (flags & KVS_ADD_INDEX_NO_WAIT) == 0) {
         struct kvs_result *failure = wait_until_built(c, table, name);
 
+        if (failure == NULL && (flags & UNIQUE_FLAGS) != 0) {
+            failure = wait_until_checked(c, table, name);
+        }
         if (failure != NULL) {
             kvs_result_free(r);
             r = failure;

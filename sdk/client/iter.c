@@ -319,7 +319,7 @@ int kvs_live(struct kvs_client *c, const char *table, const struct kvs_query *qu
     struct kvs_iter *it;
     int rc;
 
-    if (query != NULL && has_paging(query)) {
+    if (query != NULL && (query->read != 0 || (query->descending && query->page_items == 0))) {
         return KVS_EINVAL;
     }
     rc = kvs_iter_begin(c, table, query, &it);

@@ -117,3 +117,59 @@ void line_write(struct kvs_buf *b, const char *table, const struct kvs_op *op,
     put_text(b, "table", table);
     kvs_buf_append_str(b, "}\n");
 }
+
+static void put_bytes(struct kvs_buf *b, const char *name, struct kvs_slice value)
+{
+    if (value.ptr != NULL) {
+        kvs_buf_append_str(b, ",");
+        kvs_json_bytes_member(b, name, value);
+    }
+}
+
+static void put_list(struct kvs_buf *b, const char *name, const char *const *values)
+{
+    if (values == NULL) {
+        return;
+    }
+    kvs_buf_printf(b, ",\"%s_base64\":[", name);
+    for (size_t i = 0; values[i] != NULL; i++) {
+        kvs_buf_append_str(b, i == 0 ? "\"" : ",\"");
+        kvs_base64(b, kvs_slice_str(values[i]));
+        kvs_buf_append_str(b, "\"");
+    }
+    kvs_buf_append_str(b, "]");
+}
+
+void line_write_query(struct kvs_buf *b, const struct page_ask *ask)
+{
+    const struct kvs_query *q = &ask->query;
+
+    kvs_buf_append_str(b, "{\"op\":\"query\"");
+    put_text(b, "table", ask->table);
+    put_text(b, "index", q->index);
+    put_bytes(b, "partition_key", q->partition_key);
+    put_bytes(b, "prefix", q->prefix.len == 0 ? kvs_slice(NULL, 0) : q->prefix);
+    if (q->index != NULL) {
+        put_bytes(b, "eq", q->eq);
+        put_list(b, "eq", q->eq_list);
+        put_list(b, "in", q->clauses == NULL ? NULL : q->clauses->any_of);
+        put_bytes(b, "from", q->from);
+        put_bytes(b, "to", q->to);
+    } else {
+        put_bytes(b, "start", q->start);
+        put_bytes(b, "end", q->end);
+    }
+    put_text(b, "where", where_of(q->clauses));
+    if (ask->kind == PAGE_COUNT) {
+        kvs_buf_append_str(b, ",\"count\":true");
+        put_text(b, "stats", ask->stats);
+        put_text(b, "group_by", ask->group_by);
+        return;
+    }
+    put_text(b, "order", q->descending ? "desc" : NULL);
+    put_text(b, "select", select_of(q->clauses));
+    kvs_buf_append_str(b, q->without_values ? ",\"values\":false" : "");
+    if (q->page_items != 0) {
+        kvs_buf_printf(b, ",\"limit\":%" PRIu32, q->page_items);
+    }
+}

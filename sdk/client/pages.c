@@ -84,6 +84,7 @@ static uint64_t changes_path(struct call *call, struct kvs_buf *b, const struct 
     query_bytes(b, "index", kvs_slice_str(ask->query.index));
     query_range(b, &ask->query);
     query_contents(b, &ask->query);
+    query_number(b, "limit", ask->query.page_items);
     if (ask->kind == PAGE_CHANGES && feed_has_ranges(ask->cursor)) {
         return feed_range_ask(call, ask, b);
     }
@@ -137,7 +138,7 @@ static const char *query_wrong(const struct kvs_query *q)
     return clauses_wrong(q->clauses);
 }
 
-static int ask_check(struct record *rec, const struct page_ask *ask)
+int page_check(struct record *rec, const struct page_ask *ask)
 {
     const char *wrong = within_wrong(ask->table);
 
@@ -178,7 +179,7 @@ int page_start(struct kvs_client *c, const struct page_ask *ask, kvs_done_fn don
     }
     make_path(call, &placed);
     *ret_call = call;
-    call_start(call, ask_check(call->record, &placed));
+    call_start(call, page_check(call->record, &placed));
     return 0;
 }
 

@@ -8,25 +8,31 @@
 #define ENTRIES_MAX       2000u
 #define CHECKED_ITEMS_MAX 15u /* up to this many known items, a read simply checks them all */
 #define HELD_PAUSE_MS     20u /* in case a server refuses to let a function wait */
+#define NO_VERSION        "00000000000000000000000000000000"
 
 /* What the function's own writes have made of an item. */
 enum own { OWN_NOTHING, OWN_KNOWN, OWN_COMPUTED };
 
 enum mark {
     MARK_NONE = 0,
-    MARK_ANY = 1,      /* all entries have it */
-    MARK_KNOWN = 2,    /* `item` was read; all such items are of one moment */
-    MARK_USED = 4,     /* the function has seen `item` */
-    MARK_WRITTEN = 8,  /* the function has a write or check for it */
-    MARK_WANTED = 16,  /* the next read gets it */
-    MARK_RESERVED = 32 /* it must be released */
+    MARK_ANY = 1,       /* all entries have it */
+    MARK_KNOWN = 2,     /* `item` was read; all such items are of one moment */
+    MARK_USED = 4,      /* the function has seen `item` */
+    MARK_WRITTEN = 8,   /* the function has a write or check for it */
+    MARK_WANTED = 16,   /* the next read gets it */
+    MARK_RESERVED = 32, /* it must be released */
+    MARK_CHANGED = 64   /* the function has a write for it */
 };
 
-/* An item that this run or an earlier one has used. */
+/* An item that this run or an earlier one has used, or such a query. The result of a query has a
+ * version, so it is checked like an item. */
 struct entry {
     struct entry *next;
     const char *table;
-    struct kvs_slice key, partition_key; /* the partition key is never empty */
+    /* The partition key of an item is never empty. The key of a query is the beginning of its line. */
+    struct kvs_slice key, partition_key;
+    int is_query;
+    struct kvs_slice result; /* of a query that is known: its line of the response */
     uint32_t marks;
     enum own own;
     const struct kvs_item *item, *own_item; /* NULL if it does not exist */
@@ -84,24 +90,15 @@ static struct entry *entry_add(struct kvs_tx *tx, const char *table, struct kvs_
     return e;
 }
 
-/* Checks an operation, and finds or adds its item. Returns NULL if the run has failed. */
-static struct entry *entry_of(struct kvs_tx *tx, const char *table, const struct kvs_op *op)
+/* Finds or adds an entry. Returns NULL if the run has failed. */
+static struct entry *entry_find(struct kvs_tx *tx, const char *table, struct kvs_slice key,
+                                struct kvs_slice partition_key, int is_query)
 {
-    struct kvs_slice partition_key = op->partition_key;
-    const struct kvs_result *why = &tx->memory->r;
     struct entry *e;
 
-    within_apply(&tx->memory->arena, &table, &partition_key);
-    partition_key = partition_key.ptr != NULL ? partition_key : op->key;
-    if (tx->error == NULL && op_check(tx->memory, table, op) != 0) {
-        (void)fail(tx, result_refusal(why->code, why->problem, why->detail));
-    }
-    if (tx->error != NULL) {
-        return NULL;
-    }
     for (e = tx->entries; e != NULL; e = e->next) {
-        if (kvs_slice_eq(e->key, op->key) && kvs_slice_eq(e->partition_key, partition_key) &&
-            strcmp(e->table, table) == 0) {
+        if (kvs_slice_eq(e->key, key) && kvs_slice_eq(e->partition_key, partition_key) &&
+            strcmp(e->table, table) == 0 && e->is_query == is_query) {
             return e;
         }
     }
@@ -110,11 +107,35 @@ static struct entry *entry_of(struct kvs_tx *tx, const char *table, const struct
                                       "a transaction can have at most 1000 operations"));
         return NULL;
     }
-    e = entry_add(tx, table, op->key, partition_key);
+    e = entry_add(tx, table, key, partition_key);
     if (e == NULL) {
         (void)fail(tx, record_no_memory());
+        return NULL;
     }
+    e->is_query = is_query;
     return e;
+}
+
+/* Checks an operation, and finds or adds its item. Returns NULL if the run has failed. */
+static struct entry *entry_of(struct kvs_tx *tx, const char *table, const struct kvs_op *op)
+{
+    struct kvs_slice partition_key = op->partition_key;
+    const struct kvs_result *why = &tx->memory->r;
+
+    within_apply(&tx->memory->arena, &table, &partition_key);
+    partition_key = partition_key.ptr != NULL ? partition_key : op->key;
+    if (tx->error == NULL && op_check(tx->memory, table, op) != 0) {
+        (void)fail(tx, result_refusal(why->code, why->problem, why->detail));
+    }
+    return tx->error != NULL ? NULL : entry_find(tx, table, op->key, partition_key, 0);
+}
+
+static void add_query(struct commit *m, const struct entry *e, uint32_t kind)
+{
+    const char *version = e->item == NULL ? NO_VERSION : e->item->version;
+
+    commit_add_query(m, e->table, e->partition_key.len > 0 ? e->partition_key : kvs_slice(NULL, 0),
+                     e->key, kind == KVS_OP_CHECK ? version : NULL);
 }
 
 /* Appends a get for each entry with this mark, or a check that it is still as it was read. */
@@ -130,7 +151,9 @@ static void add_marked(const struct kvs_tx *tx, struct commit *m, enum mark mark
             op.flags = e->item == NULL ? KVS_OP_IF_ABSENT : 0;
             op.if_version = e->item == NULL ? NULL : e->item->version;
         }
-        if ((e->marks & mark) != 0) {
+        if ((e->marks & mark) != 0 && e->is_query) {
+            add_query(m, e, kind);
+        } else if ((e->marks & mark) != 0) {
             commit_add(m, e->table, &op);
         }
     }
@@ -180,6 +203,17 @@ static void release(struct kvs_tx *tx)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
+/* The line with this number in a response. */
+static struct kvs_slice line_at(struct kvs_slice body, size_t number)
+{
+    struct kvs_slice line = kvs_list_next(&body, '\n');
+
+    for (; number > 0; number--) {
+        line = kvs_list_next(&body, '\n');
+    }
+    return line;
+}
+
 /* Gives the entries with this mark their items, which begin at the result `at`. Returns the first
  * result that has neither an item nor its absence, or NULL. */
 static const struct kvs_result *learn(struct kvs_tx *tx, enum mark mark, struct kvs_result *take_r,
@@ -195,12 +229,19 @@ static const struct kvs_result *learn(struct kvs_tx *tx, enum mark mark, struct 
 
         if (r != NULL && (r->code == 0 || r->code == KVS_ENOTFOUND)) {
             e->item = r->code == 0 ? &r->item : NULL;
+            e->result = e->is_query ? line_at(take_r->body, at - 1) : e->result;
             e->marks = (e->marks | MARK_KNOWN) & ~(uint32_t)MARK_WANTED;
         } else if (bad == NULL) {
             bad = r;
         }
     }
     return bad;
+}
+
+/* Whether reading ahead has failed because of something that the function may no longer need. */
+static int may_be_obsolete(const struct kvs_result *r)
+{
+    return r->status == 400 || r->status == 404 || r->status == 409 || r->status == 413;
 }
 
 static struct kvs_result *get_all(struct kvs_tx *tx)
@@ -215,8 +256,7 @@ static struct kvs_result *get_all(struct kvs_tx *tx)
     m.reservation = tx->reservation;
     m.reserves = 1;
     r = request_run(tx, &m);
-    if (r->status == 403 || r->status == 404 || r->status == 413 ||
-        strcmp(r->problem, "held") == 0) {
+    if (r->status == 403 || may_be_obsolete(r) || strcmp(r->problem, "held") == 0) {
         return r;
     }
     /* Also after other errors: a request that was given up must leave the queue. */
@@ -240,8 +280,8 @@ static void read_ahead(struct kvs_tx *tx)
         (void)learn(tx, MARK_ANY, r, 0); /* an item that is needed is asked for again */
         return;
     }
-    if (r->status == 413 || r->status == 404) {
-        kvs_result_free(r); /* the function may no longer need all of them */
+    if (may_be_obsolete(r)) {
+        kvs_result_free(r);
         tx->entries = NULL;
         tx->last = &tx->entries;
         tx->entry_count = 0;
@@ -265,6 +305,10 @@ static struct kvs_result *read_unchanged(const struct kvs_tx *tx)
         return NULL;
     }
     request_init(tx, &m, MARK_WANTED, KVS_OP_GET);
+    if (m.has_query) {
+        commit_fini(&m);
+        return NULL;
+    }
     m.positions = "items";
     r = request_run(tx, &m);
     if (r->code != 0 || moment_has(tx->logs, r)) {
@@ -282,11 +326,12 @@ static struct kvs_result *read_checking(struct kvs_tx *tx, size_t *ret_check_cou
 
     request_init(tx, &m, MARK_KNOWN, KVS_OP_CHECK);
     *ret_check_count = m.only_reads.len;
-    m.positions = *ret_check_count > CHECKED_ITEMS_MAX ? "logs" : NULL;
     add_marked(tx, &m, MARK_WANTED, KVS_OP_GET);
+    /* A query has no position in a log, so each later read must check it. */
+    m.positions = *ret_check_count > CHECKED_ITEMS_MAX && !m.has_query ? "logs" : NULL;
     r = request_run(tx, &m);
     moment_free(tx->logs);
-    tx->logs = r->code == 0 && *ret_check_count > CHECKED_ITEMS_MAX ? moment_of(r) : NULL;
+    tx->logs = r->code == 0 && m.positions != NULL ? moment_of(r) : NULL;
     return r;
 }
 
@@ -365,6 +410,125 @@ int kvs_tx_get(struct kvs_tx *tx, const char *table, struct kvs_slice key,
     return kvs_tx_get_many(tx, &get, 1, ret_item);
 }
 
+/* ---- queries --------------------------------------------------------------------------------- */
+
+static int has_changed(const struct kvs_tx *tx, const char *table)
+{
+    const struct entry *e = tx->entries;
+
+    while (e != NULL && ((e->marks & MARK_CHANGED) == 0 || strcmp(e->table, table) != 0)) {
+        e = e->next;
+    }
+    return e != NULL;
+}
+
+/* Checks a query, and finds or adds its entry. Returns NULL if the run has failed. */
+static struct entry *entry_of_query(struct kvs_tx *tx, struct page_ask *ask)
+{
+    const struct kvs_result *why = &tx->memory->r;
+    struct kvs_slice *owner = &ask->query.partition_key;
+    struct entry *e = NULL;
+    struct kvs_buf line;
+
+    within_apply(&tx->memory->arena, &ask->table, owner);
+    if (tx->error == NULL && page_check(tx->memory, ask) != 0) {
+        (void)fail(tx, result_refusal(why->code, why->problem, why->detail));
+    }
+    if (tx->error == NULL && has_changed(tx, ask->table)) {
+        (void)fail(tx, result_refusal(KVS_EINVAL, "malformed",
+                                      "a query would not see the function's own writes to its "
+                                      "table. Query the table before you write to it"));
+    }
+    if (tx->error != NULL) {
+        return NULL;
+    }
+    kvs_buf_init(&line, &client_heap, &client_memory);
+    line_write_query(&line, ask);
+    if (line.failed) {
+        (void)fail(tx, record_no_memory());
+    } else {
+        e = entry_find(tx, ask->table, kvs_buf_slice(&line),
+                       owner->ptr != NULL ? *owner : kvs_slice("", 0), 1);
+    }
+    kvs_buf_fini(&line);
+    return e;
+}
+
+/* Returns the result as a page whose body is its JSON, or NULL if the run has failed. */
+static const struct record *query_run(struct kvs_tx *tx, struct page_ask ask,
+                                      const struct kvs_query *query)
+{
+    struct record *page;
+    struct entry *e;
+    int rc;
+
+    if (query != NULL) {
+        ask.query = *query;
+    }
+    e = entry_of_query(tx, &ask);
+    if (e == NULL) {
+        return NULL;
+    }
+    e->marks |= MARK_USED | ((e->marks & MARK_KNOWN) == 0 ? MARK_WANTED : 0);
+    if ((e->marks & MARK_WANTED) != 0 && fetch(tx) != 0) {
+        return NULL;
+    }
+    page = record_new();
+    if (page == NULL) {
+        (void)fail(tx, record_no_memory());
+        return NULL;
+    }
+    page->next = tx->memory->parts;
+    tx->memory->parts = page;
+    page->r.body = e->result;
+    rc = answer_page(page, (struct answer){.json = e->result});
+    if (rc != 0) {
+        (void)fail(tx, result_refusal(rc, "bad_answer", "the result of a query cannot be read"));
+    }
+    return rc == 0 ? page : NULL;
+}
+
+int kvs_tx_query(struct kvs_tx *tx, const char *table, const struct kvs_query *query,
+                 const struct kvs_item **ret_items, size_t *ret_count)
+{
+    const struct record *page =
+        query_run(tx, (struct page_ask){.kind = PAGE_ITEMS, .table = table}, query);
+
+    if (page == NULL) {
+        return tx->error->code;
+    }
+    *ret_items = page->r.items;
+    *ret_count = page->r.item_count;
+    return 0;
+}
+
+int kvs_tx_count(struct kvs_tx *tx, const char *table, const struct kvs_query *query,
+                 uint64_t *ret_count)
+{
+    const struct record *page =
+        query_run(tx, (struct page_ask){.kind = PAGE_COUNT, .table = table}, query);
+
+    if (page == NULL) {
+        return tx->error->code;
+    }
+    *ret_count = page->count;
+    return 0;
+}
+
+int kvs_tx_stats(struct kvs_tx *tx, const char *table, const struct kvs_query *query,
+                 const char *of, const char *group_by, struct kvs_slice *ret_json)
+{
+    const struct page_ask ask = {
+        .kind = PAGE_COUNT, .table = table, .stats = of, .group_by = group_by};
+    const struct record *page = query_run(tx, ask, query);
+
+    if (page == NULL) {
+        return tx->error->code;
+    }
+    *ret_json = page->r.body;
+    return 0;
+}
+
 /* ---- writing --------------------------------------------------------------------------------- */
 
 /* Returns NULL if out of memory. */
@@ -402,7 +566,7 @@ int kvs_tx_write(struct kvs_tx *tx, const char *table, const struct kvs_op *op)
         kept.partition_key = e->partition_key;
     }
     commit_add(&tx->writes, e->table, &kept);
-    e->marks |= MARK_WRITTEN;
+    e->marks |= MARK_WRITTEN | (op_only_reads(op) ? 0 : MARK_CHANGED);
     if (op->kind == KVS_OP_PUT) {
         e->own = OWN_KNOWN;
         e->own_item = item_of_put(tx->memory, e, op);
@@ -525,7 +689,9 @@ static struct kvs_result *run_once(struct kvs_tx *tx, kvs_transaction_fn functio
         read_ahead(tx);
     }
     if (tx->error == NULL) {
+        tx->client->is_in_function = 1;
         rc = function(arg, tx);
+        tx->client->is_in_function = 0;
     }
     if (tx->error != NULL) {
         r = tx->error;
@@ -547,6 +713,10 @@ int kvs_transaction_run(struct kvs_client *c, kvs_transaction_fn function, void 
     uint64_t give_up_ms;
     int rc;
 
+    if (c->is_in_function) {
+        result_hand_over(result_refusal(KVS_EINVAL, "malformed", CALL_BYPASSES), ret_result);
+        return KVS_EINVAL;
+    }
     kvs_arena_init(&tx.arena, &client_heap, NULL, 0);
     tx.last = &tx.entries;
     r = run_once(&tx, function, arg);

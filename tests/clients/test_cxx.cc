@@ -65,6 +65,13 @@ int main()
     mine.erase("3");
     same("leave 3;", differences(live));
 
+    range.any_of.reset();
+    range.descending = true;
+    kvs::items last = mine.live_first(range, 1);
+    same("enter 4;", differences(last));
+    mine.erase("4");
+    same("enter 2;leave 4;", differences(last));
+
     kvs::items changes = whole.watch();
     client.operations().put(whole, "cxx/a", "1").put(whole, "cxx/b", "2").commit();
     auto change = changes.begin();

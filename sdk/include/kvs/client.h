@@ -141,7 +141,9 @@ uint32_t kvs_client_wait(struct kvs_client *c, int timeout_ms);
 /* An item. Only the members that the call returns are set. */
 struct kvs_item {
     struct kvs_slice key, partition_key; /* for lists and batches */
-    /* ptr is NULL if it was not requested. With `select`, JSON with the selected members. */
+    /* ptr is NULL if it was not requested. With `select`, JSON with the selected members. The change
+     * of a delete or an expiry has the removed value if its table has keep_previous, unless the
+     * server could not keep it. */
     struct kvs_slice value;
     const char *content_type; /* or NULL */
     const char *version;      /* identifies the write that created it, such as "3-1042"; or NULL */
@@ -210,14 +212,16 @@ struct kvs_result {
     /* If a transaction has failed because of one operation: 1, and its place, counted from 0. */
     uint32_t has_operation, operation;
     const char *previous; /* for kvs_page_before; NULL: this page is known to be the first */
+    const char *index;    /* with the problem "duplicate": the unique index; otherwise NULL */
 };
 
 /* Codes of all calls, also returned by the blocking ones:
  *
  *   KVS_ENOTFOUND      no such item ("not_found") or table ("table_not_found")
  *   KVS_EPRECONDITION  the condition of the write failed; see reason and item.version
- *   KVS_ECONFLICT      the state of the cluster does not allow the request (409), or a patch does
- *                      not fit the value ("patch_failed")
+ *   KVS_ECONFLICT      the state of the cluster does not allow the request (409), a patch does not
+ *                      fit the value ("patch_failed"), another item has the same value in a unique
+ *                      index ("duplicate"), or the value fails its table's check ("check_failed")
  *   KVS_EINVAL         the request is malformed
  *   KVS_ETOOBIG        something is larger than a limit
  *   KVS_ETOOMANY       a limit on the number of something was reached
@@ -467,7 +471,9 @@ const char *kvs_iter_cursor(const struct kvs_iter *it);
  * group of differences: that is the time to show the result. The iterator waits and survives
  * failures like that of kvs_watch, and never gets "changes_gone".
  *
- * Returns KVS_EINVAL if the query has descending, read or page_items. */
+ * With query->page_items, which is at most 100, it follows only the first so many items; with
+ * query->descending, the last ones. Returns KVS_EINVAL if the query has `read`, or `descending`
+ * without page_items. */
 int kvs_live(struct kvs_client *c, const char *table, const struct kvs_query *query,
              struct kvs_iter **ret_iter) KVS_MUST_CHECK;
 
@@ -500,7 +506,11 @@ int kvs_unlock(struct kvs_lease *take_lease);
 
 /* json is the body of POST or PATCH /v1/tables, such as {"name":"notes","partitions":4}.
  * result->body has the table. If the table already exists, kvs_table_create returns KVS_ECONFLICT
- * with "already_exists", even if the token could not have created it. */
+ * with "already_exists", even if the token could not have created it.
+ *
+ * The members "check", "keep_previous" and, in an index, "unique" give a table its rules. After a
+ * change, the servers test the stored items while the table has "unchecked_from". If one fails, they
+ * drop the new rule, and "refused_indexes" says why. */
 int kvs_table_create(struct kvs_client *c, const char *json, struct kvs_result **ret_result);
 int kvs_table_change(struct kvs_client *c, const char *table, const char *json,
                      struct kvs_result **ret_result);
@@ -591,8 +601,9 @@ struct kvs_tx;
 /* Reads and writes with kvs_tx_*. Returns 0 to commit, or any other value to write nothing. */
 typedef int (*kvs_transaction_fn)(void *arg, struct kvs_tx *tx);
 
-/* Calls `function`, and commits its writes completely or not at all. If an item that it has read
- * has changed meanwhile, it is called again, so it must have no other effects.
+/* Calls `function`, and commits its writes completely or not at all. If anything that it has read
+ * has changed meanwhile, it is called again, so it must have no other effects. Within it, other
+ * calls of this client on items fail with KVS_EINVAL, unless a callback makes them.
  *
  * timeout_ms  of each request, and for further runs after the first conflict; 0: the client's
  * Returns     0; the first error of a kvs_tx_* call; else what the function has returned, with the
@@ -614,6 +625,19 @@ int kvs_tx_get(struct kvs_tx *tx, const char *table, struct kvs_slice key,
  * partition_key if the item has one. */
 int kvs_tx_get_many(struct kvs_tx *tx, const struct kvs_step *gets, size_t count,
                     const struct kvs_item **ret_items) KVS_MUST_CHECK;
+/* Reads the items of a list or query, or with query->page_items the first so many. They are valid
+ * until the function returns. They are of the same moment as the gets, and the function commits only
+ * if the result is still the same. Returns KVS_EINVAL after the function's own write to that table,
+ * and KVS_ETOOBIG beyond 1,000 items or 10,000 examined entries. query may be NULL. */
+int kvs_tx_query(struct kvs_tx *tx, const char *table, const struct kvs_query *query,
+                 const struct kvs_item **ret_items, size_t *ret_count) KVS_MUST_CHECK;
+/* Counts them instead. The function commits only if their number is still the same. */
+int kvs_tx_count(struct kvs_tx *tx, const char *table, const struct kvs_query *query,
+                 uint64_t *ret_count) KVS_MUST_CHECK;
+/* Describes them instead, like kvs_stats_run, but all at once. *ret_json has `count` and `groups`,
+ * and is valid until the function returns. */
+int kvs_tx_stats(struct kvs_tx *tx, const char *table, const struct kvs_query *query,
+                 const char *of, const char *group_by, struct kvs_slice *ret_json) KVS_MUST_CHECK;
 /* Add a put, or any operation but a get, to the commit. */
 int kvs_tx_put(struct kvs_tx *tx, const char *table, struct kvs_slice key, struct kvs_slice value);
 int kvs_tx_write(struct kvs_tx *tx, const char *table, const struct kvs_op *op);
@@ -672,6 +696,9 @@ int kvs_count_run(struct kvs_client *c, const char *table, const struct kvs_quer
                   uint64_t *ret_count, struct kvs_result **ret_result);
 
 #define KVS_ADD_INDEX_NO_WAIT 1u
+/* No two items of the table, or none with the same partition key, may have the same value. */
+#define KVS_ADD_INDEX_UNIQUE                  2u
+#define KVS_ADD_INDEX_UNIQUE_IN_PARTITION_KEY 4u
 
 /* Adds a secondary index, and waits until it is built, however long that takes. If the table
  * already has the same one, that is no error, and needs no administrator's token. If a stored item

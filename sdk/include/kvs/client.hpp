@@ -88,7 +88,7 @@ class error : public std::runtime_error
     explicit error(const kvs_result &r)
         : std::runtime_error(r.detail), code(r.code), fate(static_cast<kvs_fate>(r.fate)),
           problem(text(r.problem)), version(text(r.item.version)), request_id(text(r.request_id)),
-          idempotency_key(text(r.idempotency_key)), reason(text(r.reason))
+          idempotency_key(text(r.idempotency_key)), reason(text(r.reason)), index(text(r.index))
     {
         if (r.has_operation != 0) {
             operation = r.operation;
@@ -102,6 +102,7 @@ class error : public std::runtime_error
     kvs_fate fate = KVS_FATE_NONE;
     std::string problem, version, request_id, idempotency_key;
     std::string reason; // why a condition failed: "missing", "exists", "version" or "where"
+    std::string index;  // with the problem "duplicate": the unique index
     std::optional<std::size_t> operation; // of a transaction: the one that failed, counted from 0
 };
 
@@ -696,6 +697,17 @@ class table
                                   wait ? 0 : KVS_ADD_INDEX_NO_WAIT, &r);
         (void)checked(result(r));
     }
+    // No two items of the table, or none with the same partition key, may have the same value.
+    void add_unique_index(const std::string &index, const std::string &definition,
+                          bool per_partition_key = false) const
+    {
+        kvs_result *r;
+
+        (void)kvs_table_add_index(
+            c_, name_.c_str(), index.c_str(), definition.c_str(),
+            per_partition_key ? KVS_ADD_INDEX_UNIQUE_IN_PARTITION_KEY : KVS_ADD_INDEX_UNIQUE, &r);
+        (void)checked(result(r));
+    }
     void drop_index(const std::string &index) const
     {
         kvs_result *r;
@@ -730,14 +742,22 @@ class table
     // watch.
     items live(const range &r = {}, std::chrono::milliseconds timeout = {}) const
     {
+        return live_first(r, 0, timeout);
+    }
+    // The same for the first `limit` items of the range, at most 100.
+    items live_first(const range &r, std::uint32_t limit,
+                     std::chrono::milliseconds timeout = {}) const
+    {
         return with_query(r, [&](kvs_query q) {
             kvs_iter *it;
 
+            q.page_items = limit;
             q.timeout_ms = static_cast<std::uint64_t>(timeout.count());
             if (int rc = kvs_live(c_, name_.c_str(), &q, &it); rc != 0) {
-                throw error(rc, rc == KVS_EINVAL
-                                    ? "a live query has no order: sort its items by `sort`"
-                                    : "out of memory");
+                throw error(
+                    rc, rc == KVS_EINVAL
+                            ? "a live query without a limit has no order: sort its items by `sort`"
+                            : "out of memory");
             }
             return items(it);
         });
@@ -768,6 +788,7 @@ class table
 
   private:
     friend class step;
+    friend class transaction;
 
     kvs::page page_by(decltype(kvs_page_run) *read, const range &r, std::uint32_t limit,
                       const std::string &cursor) const
@@ -1006,32 +1027,72 @@ class transaction : public writes<transaction>
         std::vector<const kvs_item *> got(all.size());
         std::vector<std::optional<item>> out;
 
-        if (kvs_tx_get_many(tx_, all.data(), all.size(), got.data()) != 0) {
-            throw error(*kvs_tx_error(tx_));
-        }
+        checked(kvs_tx_get_many(tx_, all.data(), all.size(), got.data()));
         for (const kvs_item *i : got) {
             out.push_back(i == nullptr ? std::optional<item>() : item_of(*i));
         }
         return out;
     }
+    // Returns the items of a range, or the first `limit` of them; see kvs_tx_query.
+    std::vector<item> find(const table &t, const range &r = {}, std::uint32_t limit = 0)
+    {
+        const kvs_item *got = nullptr;
+        std::size_t got_count = 0;
+        std::vector<item> out;
+
+        checked(t.with_query(r, [&](kvs_query q) {
+            q.page_items = limit;
+            return kvs_tx_query(tx_, t.name_.c_str(), &q, &got, &got_count);
+        }));
+        for (std::size_t i = 0; i < got_count; i++) {
+            out.push_back(item_of(got[i]));
+        }
+        return out;
+    }
+    // The function commits only if their number is still the same.
+    std::uint64_t count(const table &t, const range &r = {})
+    {
+        std::uint64_t sum = 0;
+
+        checked(t.with_query(
+            r, [&](const kvs_query &q) { return kvs_tx_count(tx_, t.name_.c_str(), &q, &sum); }));
+        return sum;
+    }
+    // Returns JSON with `count` and `groups`; see kvs_tx_stats. One of the paths may be empty.
+    std::string stats(const table &t, const range &r, const std::string &of,
+                      const std::string &group_by = {})
+    {
+        bytes json{};
+
+        checked(t.with_query(r, [&](const kvs_query &q) {
+            return kvs_tx_stats(tx_, t.name_.c_str(), &q, of.empty() ? nullptr : of.c_str(),
+                                group_by.empty() ? nullptr : group_by.c_str(), &json);
+        }));
+        return text(json);
+    }
 
   private:
     friend class writes<transaction>;
+
+    void checked(int rc) const
+    {
+        if (rc != 0) {
+            throw error(*kvs_tx_error(tx_));
+        }
+    }
 
     void take(step s)
     {
         const kvs_step write = s.get();
 
-        if (kvs_tx_write(tx_, write.table, &write.op) != 0) {
-            throw error(*kvs_tx_error(tx_));
-        }
+        checked(kvs_tx_write(tx_, write.table, &write.op));
     }
 
     kvs_tx *tx_;
 };
 
 // Calls `function` with a kvs::transaction, commits its writes completely or not at all, and
-// returns its result. If an item that it has read has changed meanwhile, it is called again, so it
+// returns its result. If anything that it has read has changed meanwhile, it is called again, so it
 // must have no other effects. If it throws, nothing is written. See kvs_transaction_run.
 template <typename Function>
 auto run_transaction(kvs_client *c, Function function, std::chrono::milliseconds timeout = {})
@@ -1142,7 +1203,7 @@ class client
     }
 
     // json is the body of POST /v1/tables: {"name": "notes"}. An existing table keeps its settings,
-    // even if they differ; kvs_table_change changes them.
+    // even if they differ; change_table changes them.
     void create_table(const std::string &json) const
     {
         kvs_result *r;
@@ -1151,6 +1212,18 @@ class client
         const result held(r);
 
         if (!held && text(r->problem) != "already_exists") {
+            throw error(*r);
+        }
+    }
+    // json is the body of PATCH /v1/tables/NAME: {"check": "@.left >= 0"}. See kvs_table_change.
+    void change_table(const std::string &name, const std::string &json) const
+    {
+        kvs_result *r;
+
+        (void)kvs_table_change(get(), name.c_str(), json.c_str(), &r);
+        const result held(r);
+
+        if (!held) {
             throw error(*r);
         }
     }

@@ -192,6 +192,61 @@ static void test_live__writes__become_differences(void **state)
     kvs_iter_end(watch);
 }
 
+static void test_watch__keep_previous__has_the_removed_value(void **state)
+{
+    const struct kvs_item *item;
+    struct kvs_iter *it;
+
+    (void)state;
+    assert_int_equal(kvs_table_create(c, "{\"name\":\"kept\",\"keep_previous\":true}", NULL), 0);
+    assert_int_equal(kvs_item_put(c, "kept", S("a"), S("\xff"), NULL), 0);
+    assert_int_equal(kvs_watch(c, "kept", &(struct kvs_query){.without_json = 1}, NULL, &it), 0);
+    assert_int_equal(kvs_item_delete(c, "kept", S("a"), NULL), 0);
+    assert_int_equal(kvs_iter_next(it, &item), 0);
+    assert_int_equal(item->change, KVS_CHANGE_DELETE);
+    assert_true(kvs_slice_eq_str(item->value, "\xff"));
+    assert_string_equal(item->content_type, "application/octet-stream");
+    kvs_iter_end(it);
+    assert_int_equal(kvs_table_delete(c, "kept", NULL), 0);
+}
+
+static void on_put(void *ret_code, struct kvs_result *take_result)
+{
+    *(int *)ret_code = take_result->code;
+    kvs_result_free(take_result);
+}
+
+static void put_again(void *ret_code, struct kvs_result *take_result)
+{
+    const struct kvs_op put = {.kind = KVS_OP_PUT, .key = S("again"), .value = S("v")};
+
+    kvs_result_free(take_result);
+    assert_int_equal(kvs_item_start(c, "d", &put, on_put, ret_code), 0);
+}
+
+static int wait_for_callbacks(void *arg, struct kvs_tx *tx)
+{
+    (void)arg;
+    (void)tx;
+    while (kvs_client_wait(c, -1) > 0) {
+    }
+    assert_int_equal(
+        kvs_batch_run(c, "d", &(struct kvs_op){.kind = KVS_OP_GET, .key = S("a")}, 1, 0, NULL),
+        KVS_EINVAL);
+    return 0;
+}
+
+static void test_transaction__callback_within_function__may_use_items(void **state)
+{
+    const struct kvs_op get = {.kind = KVS_OP_GET, .key = S("a")};
+    int code = 1;
+
+    (void)state;
+    assert_int_equal(kvs_item_start(c, "d", &get, put_again, &code), 0);
+    assert_int_equal(kvs_transaction_run(c, wait_for_callbacks, NULL, 0, NULL), 0);
+    assert_int_equal(code, 0);
+}
+
 static void test_watch__many_partitions__follows_all(void **state)
 {
     static struct kvs_op puts[300];
@@ -231,6 +286,9 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(test_within__every_call__has_the_partition_key, begin, end),
         cmocka_unit_test_setup_teardown(test_pages__both_directions__are_full, begin, end),
         cmocka_unit_test_setup_teardown(test_live__writes__become_differences, begin, end),
+        cmocka_unit_test_setup_teardown(test_transaction__callback_within_function__may_use_items,
+                                        begin, end),
+        cmocka_unit_test(test_watch__keep_previous__has_the_removed_value),
         cmocka_unit_test(test_watch__many_partitions__follows_all),
     };
     int failed;
