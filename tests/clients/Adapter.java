@@ -73,8 +73,10 @@ final class Adapter {
     }
 
     private final Client client;
+    private final Map<String, Object> question;
 
     private Adapter(Map<String, Object> question) {
+        this.question = question;
         List<String> endpoints =
                 list(question.get("endpoints")).stream().map(String::valueOf).toList();
         client = Client.connect(String.join(",", endpoints), toOptions(question));
@@ -126,6 +128,7 @@ final class Adapter {
         error.put("version", e.version);
         error.put("reason", e.condition);
         error.put("operation", e.operation);
+        error.put("index", e.index);
         error.put("keyed", e.idempotencyKey != null);
         error.put("key", e.idempotencyKey);
         error.put("detail", e.getMessage());
@@ -182,6 +185,8 @@ final class Adapter {
                 return Option.indexes(map(value));
             case "limit":
                 return Option.limit(((Long) value).intValue());
+            case "unique":
+                return Option.unique((String) value);
             case "select":
                 return Option.select((String) value);
             case "where":
@@ -405,6 +410,18 @@ final class Adapter {
         }
     }
 
+    private Object ask(Transaction tx, Call step) {
+        Table table = tableOf(step);
+        if (step.name.equals("count")) {
+            return tx.count(table, Option.prefix(step.text(0)));
+        }
+        if (step.name.equals("sum")) {
+            return tx.stats(table, Option.prefix(step.text(0)), Option.statsOf(step.text(1))).sum().toPlainString();
+        }
+        List<Item> items = tx.query(table, step.text(0), Option.eq(step.text(1)), Option.descending(), Option.limit(2));
+        return String.join(" ", items.stream().map(Item::key).toList());
+    }
+
     private List<Object> runSteps(Transaction tx, Call call, int run) {
         List<Object> got = new ArrayList<>();
         for (Object words : call.operands) {
@@ -412,7 +429,13 @@ final class Adapter {
             if (step.name.equals("raise")) {
                 throw new IllegalStateException();
             } else if (step.name.equals("meanwhile")) {
-                all(run == 1 ? step.operands : null);
+                Adapter other = new Adapter(question);
+                other.all(run == 1 ? step.operands : null);
+                other.client.close();
+            } else if (step.name.equals("bypass")) {
+                got.addAll(all(step.operands));
+            } else if (List.of("count", "sum", "last").contains(step.name)) {
+                got.add(ask(tx, step));
             } else if (step.name.equals("get")) {
                 got.addAll(tx.getMany(List.of(nameIn(words))));
             } else if (step.name.equals("append")) {

@@ -79,11 +79,11 @@ json_t *shown_error(const struct kvs_result *r)
 {
     static const char *const OUTCOMES[] = {NULL, "not_applied", "applied", "unknown"};
 
-    return json_pack("{s:o?, s:s, s:s, s:s?, s:s?, s:s?, s:b, s:s, s:s}", "operation",
-                     r->has_operation ? json_integer(r->operation) : NULL, "error", class_of(r),
-                     "code", r->problem, "outcome", OUTCOMES[r->fate], "version", r->item.version,
-                     "reason", r->reason, "keyed", *r->idempotency_key != '\0', "key",
-                     r->idempotency_key, "detail", r->detail);
+    return json_pack("{s:s?, s:o?, s:s, s:s, s:s?, s:s?, s:s?, s:b, s:s, s:s}", "index", r->index,
+                     "operation", r->has_operation ? json_integer(r->operation) : NULL, "error",
+                     class_of(r), "code", r->problem, "outcome", OUTCOMES[r->fate], "version",
+                     r->item.version, "reason", r->reason, "keyed", *r->idempotency_key != '\0',
+                     "key", r->idempotency_key, "detail", r->detail);
 }
 
 json_t *shown_value(const struct kvs_item *item)
@@ -374,7 +374,11 @@ static json_t *change_index(struct kvs_client *c, const json_t *words)
     if (definition == NULL) {
         (void)kvs_table_drop_index(c, "t", name, &r);
     } else {
-        (void)kvs_table_add_index(c, "t", name, definition, waits ? 0 : KVS_ADD_INDEX_NO_WAIT, &r);
+        uint32_t unique =
+            text(json_array_get(words, 3), "unique") != NULL ? KVS_ADD_INDEX_UNIQUE : 0;
+
+        (void)kvs_table_add_index(c, "t", name, definition,
+                                  unique | (waits ? 0 : KVS_ADD_INDEX_NO_WAIT), &r);
     }
     return unless_failed(r, json_true());
 }
@@ -548,6 +552,52 @@ struct function {
     int runs;
 };
 
+json_t *shown_sum(struct kvs_slice json)
+{
+    char *text = strndup(json.ptr, json.len);
+    const char *sum = text == NULL ? NULL : strstr(text, "\"sum\":");
+    json_t *out;
+
+    if (sum == NULL) {
+        abort();
+    }
+    sum += strlen("\"sum\":");
+    out = json_stringn(sum, strcspn(sum, ",}"));
+    free(text);
+    return out;
+}
+
+static int run_query_step(struct function *f, struct kvs_tx *tx, const json_t *words)
+{
+    const json_t *first = json_array_get(words, 1), *second = json_array_get(words, 2);
+    const struct kvs_query keys = {.prefix = slice(first)};
+    const struct kvs_query last = {
+        .index = json_string_value(first), .eq = slice(second), .descending = 1, .page_items = 2};
+    const struct kvs_item *items;
+    struct kvs_slice json;
+    size_t item_count;
+    char said[64] = "";
+    uint64_t count;
+
+    if (is_named(words, "count") && kvs_tx_count(tx, "t", &keys, &count) == 0) {
+        return json_array_append_new(f->got, json_integer((json_int_t)count));
+    }
+    if (is_named(words, "sum") &&
+        kvs_tx_stats(tx, "t", &keys, json_string_value(second), NULL, &json) == 0) {
+        return json_array_append_new(f->got, shown_sum(json));
+    }
+    if (!is_named(words, "last") || kvs_tx_query(tx, "t", &last, &items, &item_count) != 0) {
+        return kvs_tx_error(tx)->code;
+    }
+    for (size_t i = 0; i < item_count; i++) {
+        size_t len = strlen(said);
+
+        (void)snprintf(said + len, sizeof said - len, "%s%.*s", i == 0 ? "" : " ",
+                       (int)items[i].key.len, items[i].key.ptr);
+    }
+    return json_array_append_new(f->got, json_string(said));
+}
+
 static int run_step(struct function *f, struct kvs_tx *tx, const json_t *words)
 {
     const struct kvs_item *item = NULL;
@@ -579,10 +629,17 @@ static int run_steps(void *arg, struct kvs_tx *tx)
 
         if (is_named(words, "raise")) {
             rc = 1;
+        } else if (is_named(words, "bypass")) {
+            json_t *results = together(f->client, words);
+
+            rc = json_array_extend(f->got, results);
+            json_decref(results);
+        } else if (is_named(words, "count") || is_named(words, "sum") || is_named(words, "last")) {
+            rc = run_query_step(f, tx, words);
         } else if (!is_named(words, "meanwhile")) {
             rc = run_step(f, tx, words);
         } else if (f->runs == 1) {
-            json_decref(together(f->client, words));
+            meanwhile(words);
         }
     }
     return rc;
@@ -604,6 +661,14 @@ static json_t *transaction(struct kvs_client *c, const json_t *words)
 static json_t *current; /* the question that has made the current client */
 
 static struct kvs_client *connect_as(const json_t *question);
+
+void meanwhile(const json_t *words)
+{
+    struct kvs_client *other = connect_as(current);
+
+    json_decref(together(other, words));
+    kvs_client_free(other);
+}
 
 struct worker {
     pthread_t thread;

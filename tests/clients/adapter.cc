@@ -174,6 +174,10 @@ json_t *run_query(const kvs::table &table, const json_t *words)
         r.index = first;
         return keys_of(table.find(r));
     }
+    if (name == "add_index" && json_object_get(more, "unique") != nullptr) {
+        table.add_unique_index(first, text(json_array_get(words, 2)));
+        return json_true();
+    }
     if (name == "add_index") {
         table.add_index(first, text(json_array_get(words, 2)),
                         !json_is_false(json_object_get(more, "wait")));
@@ -274,14 +278,33 @@ json_t *read(kvs_client *c, const json_t *words)
     return shown(kvs::read_items(c, gets));
 }
 
+json_t *ask(kvs::transaction &tx, const step &s)
+{
+    kvs::range range;
+    std::string keys;
+
+    if (s.name != "last") {
+        range.prefix = s.key;
+        return s.name == "count" ? json_integer(static_cast<json_int_t>(tx.count(s.table, range)))
+                                 : shown_sum(kvs::slice(tx.stats(s.table, range, text(s.operand))));
+    }
+    range.index = s.key;
+    range.eq = {text(s.operand)};
+    range.descending = true;
+    for (const kvs::item &item : tx.find(s.table, range, 2)) {
+        keys += (keys.empty() ? "" : " ") + item.key;
+    }
+    return json_string(keys.c_str());
+}
+
 json_t *transaction(kvs_client *c, const json_t *words)
 {
     struct raised {
     };
     int runs = 0;
+    const std::unique_ptr<json_t, void (*)(json_t *)> got(json_array(), json_decref);
     const auto function = [&](kvs::transaction &tx) {
-        std::vector<std::optional<kvs::item>> got;
-
+        json_array_clear(got.get());
         runs++;
         for (size_t i = 1; i < json_array_size(words); i++) {
             const step s(c, json_array_get(words, i));
@@ -289,9 +312,16 @@ json_t *transaction(kvs_client *c, const json_t *words)
             if (s.name == "raise") {
                 throw raised();
             } else if (s.name == "meanwhile") {
-                json_decref(runs == 1 ? together(c, json_array_get(words, i)) : nullptr);
+                runs == 1 ? meanwhile(json_array_get(words, i)) : void();
+            } else if (s.name == "bypass") {
+                json_t *results = together(c, json_array_get(words, i));
+
+                json_array_extend(got.get(), results);
+                json_decref(results);
+            } else if (s.name == "count" || s.name == "sum" || s.name == "last") {
+                json_array_append_new(got.get(), ask(tx, s));
             } else if (s.name == "get") {
-                got.push_back(tx.get(s.table, s.key));
+                json_array_append_new(got.get(), shown(tx.get(s.table, s.key)));
             } else if (s.name == "append") {
                 const std::optional<kvs::item> old = tx.get_many({{s.table, s.key}})[0];
 
@@ -300,13 +330,11 @@ json_t *transaction(kvs_client *c, const json_t *words)
                 s.write(tx);
             }
         }
-        return got;
+        return runs;
     };
 
     try {
-        json_t *got = shown(kvs::run_transaction(c, function));
-
-        return json_pack("{s:i, s:o}", "runs", runs, "got", got);
+        return json_pack("{s:i, s:O}", "runs", kvs::run_transaction(c, function), "got", got.get());
     } catch (const raised &) {
         return json_pack("{s:i, s:b}", "runs", runs, "raised", 1);
     }

@@ -22,6 +22,10 @@ uint64_t duration_ms(const json_t *more, const char *name, uint64_t otherwise);
 json_t *run_all(struct kvs_client *c, const json_t *calls);
 /* Makes the calls that follow the first word. */
 json_t *together(struct kvs_client *c, const json_t *words);
+/* The same with another client, without their results. */
+void meanwhile(const json_t *words);
+/* The first sum in the JSON of statistics, as text. */
+json_t *shown_sum(struct kvs_slice json);
 
 /* Makes a call with kvs/client.hpp. Returns NULL if that has no such call or option: a program in
  * C++ then uses kvs/client.h, too. */

@@ -54,6 +54,7 @@ function shown(result) {
       reason,
       key,
       operation: result.operation,
+      index: result.index,
       keyed: !!key,
       detail: result.message,
     };
@@ -70,7 +71,9 @@ function shown(result) {
 
 /** Has a method for each call that is more than a method of Table. */
 class Calls {
-  constructor({ endpoints, timeout, try_timeout, token, max_answer, ...rest }) {
+  constructor(question) {
+    const { endpoints, timeout, try_timeout, token, max_answer, ...rest } = question;
+    this.question = question;
     this.client = kvs.connect(endpoints, {
       timeout: `${timeout}ms`,
       tryTimeout: try_timeout && `${try_timeout}ms`,
@@ -216,6 +219,15 @@ class Calls {
     return this.client.read(gets.map((get) => this.parseStep(get).operands));
   }
 
+  async ask(tx, [kind, first, second]) {
+    const { table } = this;
+    if (kind === 'count') return tx.count(table, { prefix: first });
+    if (kind === 'sum')
+      return (await tx.stats(table, { prefix: first, of: second })).exactSum;
+    const options = { eq: second, descending: true, limit: 2 };
+    return (await tx.query(table, first, options)).map((i) => i.key).join(' ');
+  }
+
   async transaction(steps) {
     const raised = new Error('raised');
     let runs = 0;
@@ -226,7 +238,13 @@ class Calls {
         const { name, operands, options } = this.parseStep(words);
         if (name === 'raise') throw raised;
         if (name === 'meanwhile') {
-          await this.all(runs === 1 ? words.slice(1) : []);
+          const other = new Calls(this.question);
+          await other.all(runs === 1 ? words.slice(1) : []);
+          other.client.close();
+        } else if (name === 'bypass') {
+          got.push(...(await this.all(words.slice(1))));
+        } else if (['count', 'sum', 'last'].includes(name)) {
+          got.push(await this.ask(tx, words));
         } else if (name === 'get') {
           got.push(await tx.get(...operands, options));
         } else if (name === 'append') {

@@ -40,6 +40,7 @@ def shown(result: Any) -> Any:
             "outcome": result.outcome,
             "version": result.version,
             "reason": result.reason,
+            "index": result.index,
             "operation": result.operation,
             "keyed": bool(result.idempotency_key),
             "key": result.idempotency_key,
@@ -100,6 +101,7 @@ class Calls:
         module = kvs.asyncio if IS_ASYNC else kvs
         self.client = module.connect(question["endpoints"], **options)
         self.table = self.client.table("t")
+        self.question = question
 
     def table_for(self, options: dict[str, Any]) -> Any:
         table = self.client.table(options.pop("table", "t"))
@@ -218,6 +220,15 @@ class Calls:
     async def read(self, *gets: Any) -> Any:
         return await finished(self.client.read([self.parse(get)[1] for get in gets]))
 
+    async def ask(self, tx: Any, kind: str, first: str, second: Any = None) -> Any:
+        if kind == "count":
+            return await finished(tx.count(self.table, prefix=first))
+        if kind == "sum":
+            stats = await finished(tx.stats(self.table, prefix=first, of=second))
+            return str(stats.sum)
+        query = tx.query(self.table, first, eq=second, descending=True, limit=2)
+        return " ".join(item.key for item in await finished(query))
+
     async def transaction(self, *steps: Any) -> Any:
         runs = 0
 
@@ -229,7 +240,15 @@ class Calls:
                 if words[0] == "raise":
                     raise Raised
                 if words[0] == "meanwhile":
-                    await self.all(words[1:] if runs == 1 else [])
+                    other = Calls(self.question)
+                    await other.all(words[1:] if runs == 1 else [])
+                    await finished(other.client.close())
+                    continue
+                if words[0] == "bypass":
+                    got += await self.all(words[1:])
+                    continue
+                if words[0] in ("count", "sum", "last"):
+                    got.append(await self.ask(tx, *words))
                     continue
                 kind, operands, options = self.parse(words)
                 if kind == "get":

@@ -21,7 +21,7 @@ adapter_of() { # NAME
         python) adapter=(python3 "$here/adapter.py") ;;
         asyncio) adapter=(python3 "$here/adapter.py" --asyncio) ;;
         javascript) adapter=(node "$here/adapter.js") suite+=(--without fork) ;;
-        fetch) adapter=(node "$here/adapter.js" --fetch) suite+=(--without fork --without sockets) ;;
+        fetch) adapter=(node "$here/adapter.js" --fetch) suite+=(--without fork --without sockets --without contexts) ;;
         java) # in a locale that has digits of its own
             adapter=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Duser.language=ar -Duser.country=EG
                 -cp "$build_dir/java/kvs-client.jar:$build_dir/java" Adapter)
