@@ -10,6 +10,9 @@
  *   map               object
  *   string            in replies also {"subject": .., "text": ..}, joined by a blank
  *   string json, merge or patch      the JSON value that it contains, with its text unchanged
+ *   repeated bytes    "name_base64"
+ *   any_of, from_value, to_value     "in", "from", "to"
+ *   keys_only                        "values": false
  *   DocumentGet                      an operation of a batch, with "op": "get"
  *   an add without `by`              "by": null, which is refused; over HTTP it would add 1
  *   { repeated values }              array          IndexValues
@@ -495,6 +498,11 @@ static void json_put_value(struct kvs_buf *b, const ProtobufCFieldDescriptor *f,
     case PROTOBUF_C_TYPE_STRING:
         kvs_json_str(b, kvs_slice_str(v.text));
         break;
+    case PROTOBUF_C_TYPE_BYTES: /* in an array */
+        kvs_buf_append_str(b, "\"");
+        kvs_base64(b, v.bytes);
+        kvs_buf_append_str(b, "\"");
+        break;
     case PROTOBUF_C_TYPE_BOOL:
         kvs_buf_append_str(b, v.u != 0 ? "true" : "false");
         break;
@@ -550,12 +558,31 @@ static void json_put_map(struct kvs_buf *b, const ProtobufCMessage *m,
     kvs_buf_append_str(b, "}");
 }
 
+/* Some names of the API are keywords in the languages that code is generated for. */
+static const char *member_name_of(const ProtobufCFieldDescriptor *f)
+{
+    static const char *const FIELDS[] = {"any_of", "from_value", "to_value", NULL};
+    static const char *const MEMBERS[] = {"in", "from", "to"};
+    int i = kvs_word_index(kvs_slice_str(f->name), FIELDS);
+
+    return i < 0 ? f->name : MEMBERS[i];
+}
+
 /* Writes a member: "name": value */
 static void json_put_field(struct kvs_buf *b, const ProtobufCMessage *m,
                            const ProtobufCFieldDescriptor *f)
 {
+    if (f->type == PROTOBUF_C_TYPE_BYTES && f->label == PROTOBUF_C_LABEL_REPEATED) {
+        kvs_buf_printf(b, "\"%s_base64\":", member_name_of(f));
+        json_put_list(b, m, f);
+        return;
+    }
     if (f->type == PROTOBUF_C_TYPE_BYTES) {
-        kvs_json_bytes_member(b, f->name, value_of(m, f).bytes);
+        kvs_json_bytes_member(b, member_name_of(f), value_of(m, f).bytes);
+        return;
+    }
+    if (f->type == PROTOBUF_C_TYPE_BOOL && strcmp(f->name, "keys_only") == 0) {
+        kvs_buf_append_str(b, "\"values\":false");
         return;
     }
     kvs_json_str(b, kvs_slice_str(f->name));

@@ -352,3 +352,16 @@ def test_a_live_query_continues_after_its_cursor(c):
     with pytest.raises(grpc.RpcError) as refused:
         next(c.stream(LIVE, table="desk", eq=[b"u0"]))
     assert refused.value.code() == S.INVALID_ARGUMENT
+
+
+def test_a_live_query_with_a_limit_repeats_its_whole_result(c):
+    replies = c.stream(LIVE, table="desk", limit=2, order="ORDER_DESC")
+
+    def shown() -> list[bytes]:
+        reply = next(reply for reply in replies if reply.reset)
+        return [change.item.key for change in reply.changes]
+
+    assert shown() == [b"t59", b"t58"]
+    write(c, dict(op="OP_DELETE", key=b"t59"))
+    assert shown() == [b"t58", b"t57"]
+    replies.cancel()
