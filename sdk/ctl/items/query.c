@@ -6,6 +6,8 @@
 #define SHOWN_MAX 100u /* lines shown to people, unless --all is given */
 #define CHUNK     1000u
 
+#define LIVE_LIMIT_MAX 100u
+
 /* The items of a list. With --limit or --cursor, it reads one page at a time, so that the last page
  * ends at the limit. Otherwise an iterator reads ahead. */
 struct listing {
@@ -239,10 +241,10 @@ static enum outcome items_run(struct ctl *ctl, const struct kvs_query *q)
 static enum outcome check_pairs(struct ctl *ctl)
 {
     static const char *const PAIRS[][2] = {
-        {"count", "cursor"},    {"stats", "cursor"},   {"stats", "limit"},     {"stats", "select"},
-        {"group-by", "cursor"}, {"group-by", "limit"}, {"group-by", "select"}, {"live", "cursor"},
-        {"live", "limit"},      {"live", "order"},     {"live", "read"},       {"live", "count"},
-        {"live", "stats"},      {"live", "group-by"}};
+        {"count", "cursor"},    {"stats", "cursor"},    {"stats", "limit"},
+        {"stats", "select"},    {"group-by", "cursor"}, {"group-by", "limit"},
+        {"group-by", "select"}, {"live", "cursor"},     {"live", "read"},
+        {"live", "count"},      {"live", "stats"},      {"live", "group-by"}};
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(PAIRS); i++) {
         if (option_set(ctl, PAIRS[i][0]) && option_set(ctl, PAIRS[i][1])) {
@@ -268,7 +270,17 @@ static enum outcome run(struct ctl *ctl, struct kvs_query *q)
         return count_run(ctl, q);
     }
     q->without_values = ctl->output == OUTPUT_NAME && !option_set(ctl, "select");
-    return option_set(ctl, "live") ? live_run(ctl, q) : items_run(ctl, q);
+    if (!option_set(ctl, "live")) {
+        return items_run(ctl, q);
+    }
+    if (option_set(ctl, "order") && option_number(ctl, "limit", 0) == 0) {
+        return fail(ctl, MISUSED, "--live goes with --order only if it also has a --limit");
+    }
+    if (option_number(ctl, "limit", 0) > LIVE_LIMIT_MAX) {
+        return fail(ctl, MISUSED, "with --live, the --limit can be at most %u", LIVE_LIMIT_MAX);
+    }
+    q->page_items = (uint32_t)option_number(ctl, "limit", 0);
+    return live_run(ctl, q);
 }
 
 static enum outcome list_run(struct ctl *ctl)

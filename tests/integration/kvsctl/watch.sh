@@ -124,3 +124,13 @@ await 'enter a, ready , change a, ready '
 kvsctl tables rename newer orders --keep-as older >/dev/null
 await 'enter a, ready , change a, ready , enter y, leave a, ready '
 end_watch 130
+
+# With a limit, the next item moves up.
+: >seen
+kvsctl items put orders z '{"n":1}' >/dev/null
+kvsctl items list orders --live --limit 1 --order desc >seen 2>said &
+watcher=$!
+await 'enter z, ready '
+kvsctl items delete orders z >/dev/null
+await 'enter z, ready , enter y, leave z, ready '
+end_watch 130
