@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Users with unique mail addresses, who pay each other. The page "Transactions" of the
-manual explains it.
+"""Users with unique mail addresses, who pay each other and hold seats. The page
+"Transactions" of the manual explains it.
 
     wallets.py [URL]
 """
@@ -14,10 +14,14 @@ from concurrent.futures import ThreadPoolExecutor
 import kvs
 
 client = kvs.connect(sys.argv[1] if len(sys.argv) > 1 else "http://127.0.0.1:9200")
-for name in ("wallets", "payments", "users", "mails"):
+for name in ("wallets", "payments"):
     client.create_table(name, if_absent=True)
+client.create_table("holds", indexes={"customer": "$.customer"}, if_absent=True)
+client.create_table(
+    "users", indexes={"mail": "$.mail"}, unique={"mail": "table"}, if_absent=True
+)
 wallets, payments = client.table("wallets"), client.table("payments")
-users, mails = client.table("users"), client.table("mails")
+users, holds = client.table("users"), client.table("holds")
 
 
 class TooPoor(Exception):
@@ -38,28 +42,25 @@ def pay(payment: str, payer: str, payee: str, amount: int) -> None:
     client.transaction(transfer)
 
 
+def hold(seat: str, customer: str) -> bool:
+    def take(tx: kvs.Transaction) -> bool:
+        if tx.count(holds, "customer", eq=customer) >= 4:
+            return False
+        tx.put(holds, seat, {"customer": customer}, if_absent=True, ttl="10m")
+        return True
+
+    return client.transaction(take)
+
+
 def sign_up(user: str, address: str) -> bool:
     operations = client.operations()
-    operations.put(mails, address.lower(), {"user": user}, if_absent=True)
-    operations.put(users, user, {"mail": address}, if_absent=True)
+    operations.put(users, user, {"mail": address.lower()}, if_absent=True)
     operations.put(wallets, user, 100)
     try:
         operations.commit()
-    except kvs.ConditionFailed:
+    except (kvs.ConditionFailed, kvs.Duplicate):
         return False
     return True
-
-
-def change_address(user: str, address: str) -> None:
-    def change(tx: kvs.Transaction) -> None:
-        item = tx.get(users, user)
-        if item is None:
-            raise KeyError(user)
-        tx.delete(mails, item.value["mail"].lower())
-        tx.put(mails, address.lower(), {"user": user}, if_absent=True)
-        tx.patch(users, user, {"mail": address})
-
-    client.transaction(change)
 
 
 def total(names: list[str]) -> int:
@@ -70,8 +71,7 @@ def total(names: list[str]) -> int:
 def main() -> None:
     print("ann:", sign_up("ann", "ann@example.org"))
     print("bob:", sign_up("bob", "Ann@example.org"), sign_up("bob", "bob@example.org"))
-    change_address("ann", "anna@example.org")
-    print("addresses:", *(item.key for item in mails.list()))
+    print("addresses:", *(item.value["mail"] for item in users.list()))
 
     with ThreadPoolExecutor(4) as threads:
         # Each of the ten payments is made twice, and counts once.
@@ -84,6 +84,10 @@ def main() -> None:
         pay("p10", "ann", "bob", 31)
     except TooPoor as error:
         print("too poor:", error)
+
+    with ThreadPoolExecutor(12) as threads:
+        held = threads.map(hold, [f"seat{n}" for n in range(12)], ["ann"] * 12)
+        print("of 12 holds at once,", sum(held), "succeed and", holds.count(), "exist")
 
 
 if __name__ == "__main__":

@@ -54,6 +54,7 @@ python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$ur
 python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$url" transactions
 run_page transactions
 printed '"value":"35"' '"value":"170"'
+value_is holds seat20 '{"customer": "bob"}'
 
 run_page guarantees
 value_is stock coffee 4
@@ -80,6 +81,7 @@ run_page reference/errors
 grep -q table_not_found "$work/out" || fail "errors.md: $(cat "$work/out")"
 
 run_page live
+printed '"key":"t2"'
 run_page changes
 grep -qE 'fence [0-9]+' "$work/out" || fail "changes.md: no fence: $(cat "$work/out")"
 eventually grep -q copied posts.ndjson

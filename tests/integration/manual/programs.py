@@ -23,10 +23,11 @@ with paper and 'printer 2': 6
 WALLETS = """\
 ann: True
 bob: False True
-addresses: anna@example.org bob@example.org
+addresses: ann@example.org bob@example.org
 totals meanwhile: 200
 ann has 30 and bob has 170
 too poor: ann
+of 12 holds at once, 4 succeed and 4 exist
 """
 PAGES = {
     "modelling": ("helpdesk", HELPDESK),
