@@ -39,6 +39,7 @@ json_t *shown(const kvs::error &e)
     r.idempotency_key = e.idempotency_key.c_str();
     r.item.version = e.version.empty() ? nullptr : e.version.c_str();
     r.reason = e.reason.empty() ? nullptr : e.reason.c_str();
+    r.index = e.index.empty() ? nullptr : e.index.c_str();
     r.has_operation = e.operation.has_value();
     r.operation = e.operation.value_or(0);
     return shown_error(&r);

@@ -25,4 +25,4 @@ for path in login visit visit logout visit; do
 done >>"$dir/said"
 sed -E 's/[0-9]+-[0-9]+/VERSION/; s/[0-9]{4}-.*Z/TIME/' "$dir/said" |
     diff - <(printf '%s\n' '10 VERSION TIME' '42 10 VERSION' true '{title=Printer} null 1' '1 VERSION' 2 't1 enter' 0.30 \
-        '40 10' 'put 45' true Welcome 'visit 1' 'visit 2' Bye 'Log in')
+        '40 10' 'duplicate mail' 'put 45' true Welcome 'visit 1' 'visit 2' Bye 'Log in')

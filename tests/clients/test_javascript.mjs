@@ -578,7 +578,7 @@ test('the README says what works', async () => {
     server.close();`);
   assert.match(
     said,
-    /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n){ title: 'Printer' } null 1\n1 \d+-\d+\n2 2\n1 enter\n1970\nput 45\nfalse\n$/,
+    /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n){ title: 'Printer' } null 1\n1 \d+-\d+\n2 2\n1 enter\n1970\nDuplicate mail\nput 45\nfalse\n$/,
   );
   assert.equal(visits, 'visit 1, visit 2\ntrue\n');
 });

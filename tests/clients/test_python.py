@@ -574,6 +574,8 @@ class Transactions(unittest.TestCase):
         self.addCleanup(self.client.close)
         self.client.create_table("ledger", if_absent=True, partitions=4)
         self.table = self.client.table("ledger").within(self.id())
+        other = self.enterContext(kvs.connect(URL))
+        self.outside = other.table("ledger").within(self.id())
 
     def test_a_caught_conflict_still_counts(self):
         seen = []
@@ -581,7 +583,7 @@ class Transactions(unittest.TestCase):
         def work(tx):
             tx.get(self.table, "a")
             if not seen:
-                self.table.put("a", 1)
+                self.outside.put("a", 1)
             seen.append(tx)
             with contextlib.suppress(kvs.Error):
                 tx.get(self.table, "b")
@@ -601,12 +603,10 @@ class Transactions(unittest.TestCase):
         self.assertEqual(self.client.transaction(work), [1])
 
     def test_a_function_that_always_meets_new_conflicts_ends(self):
-        other = self.enterContext(kvs.connect(URL))
-
         def work(tx):
             key = os.urandom(8).hex()
             tx.get(self.table, key)
-            other.table(self.table.name).put(key, 1)
+            self.outside.put(key, 1)
             tx.put(self.table, key, 2)
 
         with self.assertRaises((kvs.Conflict, kvs.Unavailable, kvs.OutcomeUnknown)):
@@ -673,8 +673,7 @@ class Transactions(unittest.TestCase):
                 if len(runs) == 2:
                     is_reserved.set()
                     await asyncio.Event().wait()
-                with kvs.connect(URL) as other:
-                    other.table("ledger").within(self.id()).put("a", 1)
+                self.outside.put("a", 1)
                 tx.put(table, "a", 2)
 
             call = asyncio.ensure_future(client.transaction(work))
@@ -729,7 +728,7 @@ class Readme(unittest.TestCase):
             r"\[{'title': 'Printer'}\] None 1\n1 \d+-\d+\n"
             r"2 2\n\['t1'\] \['enter'\]\n"
             r"Order\(customer='eve', total=Decimal\('0.20'\)\)\n"
-            r"\['43'\]\nput 45\nTrue\n",
+            r"mail\n\['43'\]\nput 45\nTrue\n",
         )
         known["client"].close()
 
