@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Users with unique mail addresses, who pay each other and hold seats. The page
-"Transactions" of the manual explains it.
+"""Users who pay each other and hold seats. The page "Transactions" of the manual
+explains it.
 
     wallets.py [URL]
 """
@@ -14,12 +14,9 @@ from concurrent.futures import ThreadPoolExecutor
 import kvs
 
 client = kvs.connect(sys.argv[1] if len(sys.argv) > 1 else "http://127.0.0.1:9200")
-for name in ("wallets", "payments"):
+for name in ("wallets", "payments", "users"):
     client.create_table(name, if_absent=True)
 client.create_table("holds", indexes={"customer": "$.customer"}, if_absent=True)
-client.create_table(
-    "users", indexes={"mail": "$.mail"}, unique={"mail": "table"}, if_absent=True
-)
 wallets, payments = client.table("wallets"), client.table("payments")
 users, holds = client.table("users"), client.table("holds")
 
@@ -54,11 +51,11 @@ def hold(seat: str, customer: str) -> bool:
 
 def sign_up(user: str, address: str) -> bool:
     operations = client.operations()
-    operations.put(users, user, {"mail": address.lower()}, if_absent=True)
+    operations.put(users, user, {"mail": address}, if_absent=True)
     operations.put(wallets, user, 100)
     try:
         operations.commit()
-    except (kvs.ConditionFailed, kvs.Duplicate):
+    except kvs.ConditionFailed:
         return False
     return True
 
@@ -69,9 +66,8 @@ def total(names: list[str]) -> int:
 
 
 def main() -> None:
-    print("ann:", sign_up("ann", "ann@example.org"))
-    print("bob:", sign_up("bob", "Ann@example.org"), sign_up("bob", "bob@example.org"))
-    print("addresses:", *(item.value["mail"] for item in users.list()))
+    print("ann:", sign_up("ann", "ann@example.org"), sign_up("ann", "a@example.org"))
+    print("bob:", sign_up("bob", "bob@example.org"))
 
     with ThreadPoolExecutor(4) as threads:
         # Each of the ten payments is made twice, and counts once.

@@ -56,6 +56,10 @@ run_page transactions
 printed '"value":"35"' '"value":"170"'
 value_is holds seat20 '{"customer": "bob"}'
 
+run_page rules
+printed '@.left >= 0. is false' "index 'mail' is unique" "'nick' was not added"
+value_is shelves tea '{"name": "Tea", "left": 1}'
+
 run_page guarantees
 value_is stock coffee 4
 returns 0 'refused partly lost 503:not_applied 429:not_applied lost 504:unknown' \
