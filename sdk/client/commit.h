@@ -12,7 +12,7 @@
 struct commit {
     struct kvs_buf lines;
     struct kvs_buf only_reads; /* a byte for each operation: whether it changes nothing */
-    /* Of the first item, or else of the first query. Its leader gets the request. They are borrowed. */
+    /* Of the first item or else query, whose leader gets the request. They are borrowed. */
     const char *table;
     struct kvs_slice partition_key;
     uint32_t has_item, has_query;

@@ -29,7 +29,7 @@ enum mark {
 struct entry {
     struct entry *next;
     const char *table;
-    /* The partition key of an item is never empty. The key of a query is the beginning of its line. */
+    /* An item always has a partition key. The key of a query is the beginning of its line. */
     struct kvs_slice key, partition_key;
     int is_query;
     struct kvs_slice result; /* of a query that is known: its line of the response */

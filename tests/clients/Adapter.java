@@ -416,9 +416,12 @@ final class Adapter {
             return tx.count(table, Option.prefix(step.text(0)));
         }
         if (step.name.equals("sum")) {
-            return tx.stats(table, Option.prefix(step.text(0)), Option.statsOf(step.text(1))).sum().toPlainString();
+            return tx.stats(table, Option.prefix(step.text(0)), Option.statsOf(step.text(1)))
+                    .sum()
+                    .toPlainString();
         }
-        List<Item> items = tx.query(table, step.text(0), Option.eq(step.text(1)), Option.descending(), Option.limit(2));
+        List<Item> items = tx.query(
+                table, step.text(0), Option.eq(step.text(1)), Option.descending(), Option.limit(2));
         return String.join(" ", items.stream().map(Item::key).toList());
     }
 

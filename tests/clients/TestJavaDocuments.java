@@ -63,7 +63,8 @@ public final class TestJavaDocuments {
         Table table = newTable(4, 9, n -> Map.of("n", n, "odd", n % 2 == 1));
         var groups = table.groups(groupBy("$.odd"), statsOf("$.n"));
         CLIENT.transaction(tx -> {
-            same(List.of(8L, 6L), numbers(tx.list(table, "k", descending(), where("@.odd == false"), limit(2))));
+            same(List.of(8L, 6L),
+                    numbers(tx.list(table, "k", descending(), where("@.odd == false"), limit(2))));
             same(groups, tx.groups(table, groupBy("$.odd"), statsOf("$.n")));
             refused("bypass", () -> table.batch().put("a", 1).run());
             same(9L, CompletableFuture.supplyAsync(() -> table.count()).join());
@@ -74,7 +75,8 @@ public final class TestJavaDocuments {
     private static void rules() {
         Map<String, Object> settings = Map.of("indexes", Map.of("n", "$.n:number"), "unique",
                 Map.of("n", "table"), "check", "@.n > 0", "keep_previous", true);
-        same(CLIENT.createTable("rules", settings).get("id"), CLIENT.createTable("rules", settings).get("id"));
+        same(CLIENT.createTable("rules", settings).get("id"),
+                CLIENT.createTable("rules", settings).get("id"));
         Table table = CLIENT.table("rules");
         table.put("a", Map.of("n", 1));
         refused("unique", () -> table.put("b", Map.of("n", 1)));

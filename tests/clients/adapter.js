@@ -72,7 +72,8 @@ function shown(result) {
 /** Has a method for each call that is more than a method of Table. */
 class Calls {
   constructor(question) {
-    const { endpoints, timeout, try_timeout, token, max_answer, ...rest } = question;
+    const { endpoints, timeout, try_timeout, token, max_answer, ...rest } =
+      question;
     this.question = question;
     this.client = kvs.connect(endpoints, {
       timeout: `${timeout}ms`,

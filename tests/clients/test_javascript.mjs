@@ -517,8 +517,7 @@ test('an aborted function releases its items', async (t) => {
       const other = kvs.connect(process.env.KVS_URL);
       await other.table(table.name).put('tx-e', 1);
       other.close();
-    }
-    else controller.abort();
+    } else controller.abort();
     tx.put(table, 'tx-e', 2);
   };
   await assert.rejects(

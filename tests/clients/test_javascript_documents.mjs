@@ -297,7 +297,10 @@ test('a table has a check, a unique index and previous values', async (t) => {
   t.after(() => client.deleteTable('rules'));
   const table = client.table('rules');
   await table.put('a', { n: 1 });
-  await assert.rejects(table.put('b', { n: 1 }), { name: 'Duplicate', index: 'n' });
+  await assert.rejects(table.put('b', { n: 1 }), {
+    name: 'Duplicate',
+    index: 'n',
+  });
   await assert.rejects(table.put('b', { n: 0 }), kvs.CheckFailed);
   const change = (check) => client.changeTable('rules', { check });
   await assert.rejects(change('@.n > 1'), { code: 'index_refused' });
@@ -305,14 +308,18 @@ test('a table has a check, a unique index and previous values', async (t) => {
   const watch = await table.watch();
   await table.delete('a');
   const { value, previous } = await next(watch);
-  assert.deepEqual([value, previous.key, previous.value], [undefined, 'a', { n: 1 }]);
+  assert.deepEqual(
+    [value, previous.key, previous.value],
+    [undefined, 'a', { n: 1 }],
+  );
 });
 
 test('a live query with a limit fills its gaps', async (t) => {
   const table = await newTable(t);
   await fill(table, 4, (n) => ({ state: 'a', n }));
   const live = table.live('inbox', { eq: 'a', descending: true, limit: 2 });
-  const shown = async () => (await next(live)).items.map(({ value }) => value.n);
+  const shown = async () =>
+    (await next(live)).items.map(({ value }) => value.n);
   assert.deepEqual(await shown(), [3, 2]);
   await table.delete('k1003');
   assert.deepEqual(await shown(), [2, 1]);

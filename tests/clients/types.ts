@@ -179,3 +179,17 @@ export async function withSchema(): Promise<Date | undefined> {
   await client.transaction((tx) => tx.update(posts, 'a', () => 5));
   return (await posts.get('a'))?.value.at;
 }
+
+export async function withQueries(): Promise<number> {
+  const client = connect();
+  const orders = client.table<Order, 'customer'>('orders');
+  for await (const change of await orders.watch())
+    if (change.kind === 'delete') return change.previous?.value.total ?? 0;
+  return client.transaction(async (tx) => {
+    // @ts-expect-error: no such index
+    await tx.count(orders, 'total');
+    const [last] = await tx.query(orders, 'customer', { eq: 'ann', limit: 1 });
+    const { sum } = await tx.stats(orders, { of: '$.total' });
+    return sum + (last?.value.total ?? 0);
+  });
+}

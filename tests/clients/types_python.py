@@ -36,3 +36,9 @@ async def with_asyncio(client: kvs.asyncio.Client) -> None:
     await orders.put("a", Order(1))
     await orders.put("a", 5)  # type: ignore[arg-type]
     print((await orders.page()).items[0].value.totl)  # type: ignore[attr-defined]
+
+
+def with_queries(tx: kvs.Transaction, orders: kvs.Table[Order]) -> int:
+    tx.query(orders, "customer", equals="ann")  # type: ignore[call-arg]
+    orders.add_index("total", "$.total", unique="yes")  # type: ignore[arg-type]
+    return tx.count(orders, "customer", eq="ann") + len(tx.list(orders, limit=2))

@@ -141,9 +141,9 @@ uint32_t kvs_client_wait(struct kvs_client *c, int timeout_ms);
 /* An item. Only the members that the call returns are set. */
 struct kvs_item {
     struct kvs_slice key, partition_key; /* for lists and batches */
-    /* ptr is NULL if it was not requested. With `select`, JSON with the selected members. The change
-     * of a delete or an expiry has the removed value if its table has keep_previous, unless the
-     * server could not keep it. */
+    /* ptr is NULL if it was not requested. With `select`, JSON with the selected members. The
+     * change of a delete or an expiry has the removed value if its table has keep_previous, unless
+     * the server could not keep it. */
     struct kvs_slice value;
     const char *content_type; /* or NULL */
     const char *version;      /* identifies the write that created it, such as "3-1042"; or NULL */
@@ -509,8 +509,8 @@ int kvs_unlock(struct kvs_lease *take_lease);
  * with "already_exists", even if the token could not have created it.
  *
  * The members "check", "keep_previous" and, in an index, "unique" give a table its rules. After a
- * change, the servers test the stored items while the table has "unchecked_from". If one fails, they
- * drop the new rule, and "refused_indexes" says why. */
+ * change, the servers test the stored items while the table has "unchecked_from". If one fails,
+ * they drop the new rule, and "refused_indexes" says why. */
 int kvs_table_create(struct kvs_client *c, const char *json, struct kvs_result **ret_result);
 int kvs_table_change(struct kvs_client *c, const char *table, const char *json,
                      struct kvs_result **ret_result);
@@ -626,9 +626,9 @@ int kvs_tx_get(struct kvs_tx *tx, const char *table, struct kvs_slice key,
 int kvs_tx_get_many(struct kvs_tx *tx, const struct kvs_step *gets, size_t count,
                     const struct kvs_item **ret_items) KVS_MUST_CHECK;
 /* Reads the items of a list or query, or with query->page_items the first so many. They are valid
- * until the function returns. They are of the same moment as the gets, and the function commits only
- * if the result is still the same. Returns KVS_EINVAL after the function's own write to that table,
- * and KVS_ETOOBIG beyond 1,000 items or 10,000 examined entries. query may be NULL. */
+ * until the function returns. They are of the same moment as the gets, and the function commits
+ * only if the result is still the same. Returns KVS_EINVAL after the function's own write to that
+ * table, and KVS_ETOOBIG beyond 1,000 items or 10,000 examined entries. query may be NULL. */
 int kvs_tx_query(struct kvs_tx *tx, const char *table, const struct kvs_query *query,
                  const struct kvs_item **ret_items, size_t *ret_count) KVS_MUST_CHECK;
 /* Counts them instead. The function commits only if their number is still the same. */

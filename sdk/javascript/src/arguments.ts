@@ -80,7 +80,10 @@ const RULES = {
   },
   'transaction.query': { takes: [...OWN_COUNT, ...OWN_FORM], ignores: CONTENT },
   'transaction.count': { takes: OWN_COUNT, ignores: CONTENT },
-  'transaction.stats': { takes: [...OWN_COUNT, 'of', 'groupBy'], ignores: CONTENT },
+  'transaction.stats': {
+    takes: [...OWN_COUNT, 'of', 'groupBy'],
+    ignores: CONTENT,
+  },
   commit: { takes: ['idempotencyKey', 'timeout', 'signal'] },
   batch: { takes: ['atomic'], ignores: ['signal'] },
   run: {

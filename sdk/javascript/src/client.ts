@@ -123,8 +123,7 @@ export class Client {
       ...others,
       name: checkTableName(name),
       ttl: ttlText(ttl),
-      indexes:
-        (indexes || unique) && defineIndexes(indexes, unique),
+      indexes: (indexes || unique) && defineIndexes(indexes, unique),
     };
     try {
       return await this.request('POST', '/v1/tables', body, {
@@ -153,7 +152,11 @@ export class Client {
     const body = { ...changes, ttl: ttlText(changes.ttl) };
     const changed = await this.request('PATCH', table.path, body);
     if (!changes.check) return changed;
-    return waitUntilChecked(table, (now) => now.check === changes.check, changed);
+    return waitUntilChecked(
+      table,
+      (now) => now.check === changes.check,
+      changed,
+    );
   }
 
   /** Deletes a table and all its items. */

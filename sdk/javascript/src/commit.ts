@@ -249,7 +249,8 @@ export class Sender {
       headers,
       body: steps.map(({ operation }) => operation.line).join(''),
       table: first.table.name,
-      routingKey: first.operation[first.isQuery ? 'partitionKey' : 'routingKey'],
+      routingKey:
+        first.operation[first.isQuery ? 'partitionKey' : 'routingKey'],
       onlyReads: !write,
       keyed: Boolean(write),
       key: write && key,

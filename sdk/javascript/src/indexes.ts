@@ -26,7 +26,11 @@ const PAUSE_MAX = 1000;
 const PATHS_AND_TYPES = /^(\$.*):([\w, ]*)$/s;
 
 /** Converts "PATH:TYPE" to an index of the API. */
-export function defineIndex(name: string, definition: string, unique?: Unique): Index {
+export function defineIndex(
+  name: string,
+  definition: string,
+  unique?: Unique,
+): Index {
   if (definition.startsWith('$')) {
     const [, path = definition, type] = PATHS_AND_TYPES.exec(definition) ?? [];
     return { name, type: type || undefined, path, unique };
@@ -41,9 +45,15 @@ export function defineIndexes(
 ): Index[] {
   const stray = Object.keys(unique).find((name) => !(name in indexes));
   if (stray !== undefined)
-    throw new InvalidRequest(`unique names '${stray}', which is not in indexes`);
+    throw new InvalidRequest(
+      `unique names '${stray}', which is not in indexes`,
+    );
   return Object.entries(indexes).map(([name, definition]) =>
-    defineIndex(name, definition, Object.hasOwn(unique, name) ? unique[name] : undefined),
+    defineIndex(
+      name,
+      definition,
+      Object.hasOwn(unique, name) ? unique[name] : undefined,
+    ),
   );
 }
 

@@ -64,7 +64,9 @@ export class Operation {
   }
 
   get onlyReads(): boolean {
-    return this.kind === 'get' || this.kind === 'check' || this.kind === 'query';
+    return (
+      this.kind === 'get' || this.kind === 'check' || this.kind === 'query'
+    );
   }
 
   /** Returns another operation on the same item. */

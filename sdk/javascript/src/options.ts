@@ -49,7 +49,6 @@ export interface TableChanges {
   check?: string | null;
   /** Deletes and expiries show the removed value in `Change.previous`. */
   keep_previous?: boolean;
-  /** Time to live of items that are written without a ttl. */
   ttl?: Duration | 'none';
   /** Any other member of POST /v1/tables, or for a change, of PATCH. */
   [setting: string]: unknown;
@@ -66,6 +65,8 @@ export interface TableSettings extends TableChanges {
   indexes?: Record<string, string>;
   /** Which of these indexes are unique: `{ mail: 'table' }`. */
   unique?: Record<string, Unique>;
+  /** Time to live of items that are written without a ttl. */
+  ttl?: Duration | 'none';
   partitions?: number;
   replication_factor?: number;
   min_in_sync_replicas?: number;
@@ -195,7 +196,10 @@ export interface LiveOptions extends Omit<QueryOptions, 'exact' | 'pageSize'> {
 }
 
 /** The options of a list or query within a transaction. */
-export type Limited<Options> = Omit<Options, 'exact' | 'pageSize' | 'signal'> & {
+export type Limited<Options> = Omit<
+  Options,
+  'exact' | 'pageSize' | 'signal'
+> & {
   /** Return only the first so many items. */
   limit?: number;
 };

@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: MIT
 // Reads lists and queries page by page; see "Pages" in sdk/client/protocol.md.
 
-import { anyOfOf, boundOf, checkOptions, eqOf, type Bounds } from './arguments.js';
+import {
+  anyOfOf,
+  boundOf,
+  checkOptions,
+  eqOf,
+  type Bounds,
+} from './arguments.js';
 import { checkText } from './filters.js';
 import { InvalidRequest } from './errors.js';
 import { itemsPath } from './indexes.js';
@@ -114,7 +120,8 @@ export class Range<T> {
   live(limit?: number): Live<T> {
     const { table, index } = this;
     const { order, exact, read, values = true, ...rest } = this.parameters;
-    const first = limit === undefined ? {} : { order, limit: checkLimit(limit) };
+    const first =
+      limit === undefined ? {} : { order, limit: checkLimit(limit) };
     const path = `${table.path}/live${query({ ...rest, index, values, ...first })}`;
     const partitionKey = rest.partition_key as Key | undefined;
     if (partitionKey !== undefined) checkKey(partitionKey);
@@ -200,7 +207,8 @@ export function statsResultOf(
 
 /** Checks the arguments of a method whose index is optional. */
 export function indexAndOptions(
-  method: 'page' | 'count' | 'stats' | 'live' | `transaction.${'count' | 'stats'}`,
+  method:
+    'page' | 'count' | 'stats' | 'live' | `transaction.${'count' | 'stats'}`,
   first: string | PageOptions | undefined,
   second: PageOptions | undefined,
 ): [string | undefined, PageOptions & QueryOptions & StatsOptions] {

@@ -46,7 +46,11 @@ export class Query extends Operation {
   override withKind(kind: Kind, members: Record<string, any>): Query {
     const version = members.if_version ?? NO_VERSION;
     const { asked, partitionKey } = this;
-    return new Query(asked, partitionKey, kind === 'check' ? version : undefined);
+    return new Query(
+      asked,
+      partitionKey,
+      kind === 'check' ? version : undefined,
+    );
   }
 
   override parseSuccess(line: any): unknown {

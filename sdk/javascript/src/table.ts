@@ -14,7 +14,13 @@ import {
   Unavailable,
 } from './errors.js';
 import { Feed } from './feed.js';
-import { addIndex, defineIndex, dropIndex, waitUntilBuilt, waitUntilChecked } from './indexes.js';
+import {
+  addIndex,
+  defineIndex,
+  dropIndex,
+  waitUntilBuilt,
+  waitUntilChecked,
+} from './indexes.js';
 import type { Live } from './live.js';
 import { Lock } from './lock.js';
 import { Operation } from './operation.js';

@@ -23,8 +23,22 @@ import {
   Unavailable,
 } from './errors.js';
 import { KeyGenerator } from './keys.js';
-import type { CountOptions, Limited, ListOptions, Named, QueryOptions, StatsOptions, UpdateOptions } from './options.js';
-import { checkLimit, indexAndOptions, Range, statsParametersOf, statsResultOf } from './pages.js';
+import type {
+  CountOptions,
+  Limited,
+  ListOptions,
+  Named,
+  QueryOptions,
+  StatsOptions,
+  UpdateOptions,
+} from './options.js';
+import {
+  checkLimit,
+  indexAndOptions,
+  Range,
+  statsParametersOf,
+  statsResultOf,
+} from './pages.js';
 import { REPEAT_ADVICE, Reply } from './reply.js';
 import { TIMER_MS_MAX } from './session.js';
 import { addGroups, type GroupKey, type Stats } from './stats.js';
@@ -131,7 +145,12 @@ export class Transaction extends Writes {
    * the result is still the same. It is refused after the function's own write
    * to that table. Rejects with TooLarge beyond 1,000 items or 10,000 examined
    * entries. */
-  async query<T, I extends string, const S extends string = never, const W extends boolean = true>(
+  async query<
+    T,
+    I extends string,
+    const S extends string = never,
+    const W extends boolean = true,
+  >(
     table: Table<T, I>,
     index: NoInfer<I>,
     options: Limited<QueryOptions> & Shape<S, W> = {},
@@ -143,19 +162,47 @@ export class Transaction extends Writes {
   /** Counts the items of a `query`, or without an index, of a `list`. The
    * function commits only if their number is still the same. */
   count(table: Table, options?: Counting): Promise<number>;
-  count<I extends string>(table: Table<any, I>, index: NoInfer<I>, options?: Counting): Promise<number>;
-  async count(table: Table, first?: string | Counting, second?: Counting): Promise<number> {
-    const [index, options] = indexAndOptions('transaction.count', first, second);
+  count<I extends string>(
+    table: Table<any, I>,
+    index: NoInfer<I>,
+    options?: Counting,
+  ): Promise<number>;
+  async count(
+    table: Table,
+    first?: string | Counting,
+    second?: Counting,
+  ): Promise<number> {
+    const [index, options] = indexAndOptions(
+      'transaction.count',
+      first,
+      second,
+    );
     return (await this.ask(table, index, options, { count: true })).count;
   }
 
   /** Resolves to what `Table.stats` does, with the protection of `count`. */
   stats(table: Table, options: Grouping): Promise<Map<GroupKey, Stats>>;
   stats(table: Table, options: Summing): Promise<Stats>;
-  stats<I extends string>(table: Table<any, I>, index: NoInfer<I>, options: Grouping): Promise<Map<GroupKey, Stats>>;
-  stats<I extends string>(table: Table<any, I>, index: NoInfer<I>, options: Summing): Promise<Stats>;
-  async stats(table: Table, first: string | Summing, second?: Summing): Promise<unknown> {
-    const [index, options] = indexAndOptions('transaction.stats', first, second);
+  stats<I extends string>(
+    table: Table<any, I>,
+    index: NoInfer<I>,
+    options: Grouping,
+  ): Promise<Map<GroupKey, Stats>>;
+  stats<I extends string>(
+    table: Table<any, I>,
+    index: NoInfer<I>,
+    options: Summing,
+  ): Promise<Stats>;
+  async stats(
+    table: Table,
+    first: string | Summing,
+    second?: Summing,
+  ): Promise<unknown> {
+    const [index, options] = indexAndOptions(
+      'transaction.stats',
+      first,
+      second,
+    );
     const more = statsParametersOf(options);
     const totals = new Map<GroupKey, Stats>();
     addGroups(totals, (await this.ask(table, index, options, more)).groups);
@@ -226,7 +273,9 @@ class Run {
     if (earlier.length > 0) await this.readAhead(earlier);
     let result: Awaited<R>;
     try {
-      result = await guard(this.sender.session, () => work(new Transaction(this)));
+      result = await guard(this.sender.session, () =>
+        work(new Transaction(this)),
+      );
     } finally {
       this.isOver = true;
       await this.reading;
@@ -292,7 +341,9 @@ class Run {
   /** Resolves to its part of the response. */
   async query(query: Step): Promise<unknown> {
     const { name } = query.table;
-    if (this.writes.some((w) => w.table.name === name && !w.operation.onlyReads)) {
+    if (
+      this.writes.some((w) => w.table.name === name && !w.operation.onlyReads)
+    ) {
       throw new InvalidRequest(
         `transaction: a query would not see the function's own writes to ${name}. ` +
           'Query the table before you write to it',
@@ -347,7 +398,8 @@ class Run {
       ({ results } = await this.sender.send(gets, options));
     } catch (e) {
       if (!(e instanceof KvsError)) throw e;
-      if (![403, ...OBSOLETE_STATUSES].includes(e.status) && e.code !== 'held') throw e;
+      if (![403, ...OBSOLETE_STATUSES].includes(e.status) && e.code !== 'held')
+        throw e;
       this.reserved.clear();
       return this.doWithoutReservation(gets, e);
     }
@@ -401,7 +453,8 @@ class Run {
     const checks = this.checks(this.known.keys());
     // A query has no position in a log, so each later read must check it.
     const hasQuery = [...checks, ...gets].some(({ isQuery }) => isQuery);
-    const positions = checks.length > CHECKED_ITEMS_MAX && !hasQuery ? 'logs' : undefined;
+    const positions =
+      checks.length > CHECKED_ITEMS_MAX && !hasQuery ? 'logs' : undefined;
     try {
       const { results, rows } = await this.sender.read([...checks, ...gets], {
         positions,

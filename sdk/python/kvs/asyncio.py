@@ -313,7 +313,7 @@ class Client:
         if not settings.get("check"):
             return changed
         return await _indexes.wait_until_checked(
-            table, lambda now: now.get("check") == settings["check"], changed
+            table, lambda now: bool(now.get("check") == settings["check"]), changed
         )
 
     async def delete_table(self, name: str) -> None:

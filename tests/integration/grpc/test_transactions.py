@@ -108,10 +108,16 @@ def test_a_table_has_rules_and_keeps_previous_values(c):
         for key, n in ((b"a", 1), (b"b", 1), (b"c", 0))
     ]
     problems = [
-        c.unary("kvs.v1.Documents/Write", table="rules", operations=[put]).results[0].problem
+        c.unary("kvs.v1.Documents/Write", table="rules", operations=[put])
+        .results[0]
+        .problem
         for put in puts
     ]
-    assert [(p.code, p.index) for p in problems] == [("", ""), ("duplicate", "n"), ("check_failed", "")]
+    assert [(p.code, p.index) for p in problems] == [
+        ("", ""),
+        ("duplicate", "n"),
+        ("check_failed", ""),
+    ]
     replies = c.stream("kvs.v1.Items/Changes", table="rules")
     next(replies)
     c.unary("kvs.v1.Items/Delete", table="rules", key=b"a")

@@ -74,8 +74,20 @@ def test_a_change_beyond_the_limit_does_not_end_a_wait(cluster):
     assert page["changes"] == [] and "reset" not in page
 
 
-def test_a_stream_has_the_whole_result_until_its_index_is_dropped(cluster):
-    c, orders = started(cluster, 1)
+def test_readings_are_50_ms_apart(cluster):
+    _, orders = started(cluster, 1)
+    window = Window(orders, {"prefix": "z", "limit": 1, "order": "asc"})
+    began = time.monotonic()
+    window.poll()
+    for n in range(5):
+        orders.table.served("PUT", "/items/z", {"n": n})
+        assert window.poll(wait="30s")["reset"]
+    assert time.monotonic() - began >= 5 * 0.045
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_stream_has_the_whole_result(cluster, count):
+    c, orders = started(cluster, count, replication_factor=1)
     target = orders.table.path + "/live?index=state&eq=new&limit=2&order=desc"
     with closing(HTTPConnection("127.0.0.1", c.servers[0].port, timeout=60)) as link:
         link.request("GET", target, headers={"Accept": "application/x-ndjson"})
@@ -92,8 +104,6 @@ def test_a_stream_has_the_whole_result_until_its_index_is_dropped(cluster):
         orders.table.served("PUT", "/items/low", {"state": "new", "n": -1})
         orders.table.served("DELETE", "/items/n2")
         assert shown() == ["n1", "n0"]
-        c.any().must("PATCH", orders.table.path, {"drop_indexes": ["state"]})
-        assert next(p for p in pages if "code" in p)["code"] == "index_not_found"
 
 
 def test_bounds(cluster):

@@ -38,9 +38,9 @@ public record Change(String kind, Item item, Instant writtenAt, Group transactio
     static Change of(Map<String, Object> json, Mapper mapper) {
         Object group = json.get("transaction");
         Item item = Item.of(json, mapper);
-        Item previous = json.containsKey("previous")
-                ? Item.of(Json.object(json.get("previous")), item.key(), item.partitionKey(), mapper)
-                : null;
+        Item previous = json.containsKey("previous") ? Item.of(Json.object(json.get("previous")),
+                                item.key(), item.partitionKey(), mapper)
+                                                     : null;
         return new Change((String) json.get("kind"), item, Item.time(json.get("written_at")),
                 group == null ? null : Group.of(Json.object(group)), previous,
                 Boolean.TRUE.equals(json.get("previous_lost")));

@@ -86,9 +86,9 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Runs a function, and commits its writes completely or not at all. If anything that it has read
-     * has changed meanwhile, it is called again, so it must have no other effects. If it throws,
-     * nothing is written. On its thread, other calls of this client on items are refused.
+     * Runs a function, and commits its writes completely or not at all. If anything that it has
+     * read has changed meanwhile, it is called again, so it must have no other effects. If it
+     * throws, nothing is written. On its thread, other calls of this client on items are refused.
      *
      * @param <T> the type of the result
      * @param function reads and writes with its argument; it may return null
@@ -120,7 +120,11 @@ public final class Client implements AutoCloseable {
      */
     public List<Optional<Item>> read(List<ItemName> items, Option... options) {
         Options given = Options.parse("read", options, Name.TIMEOUT);
-        return new Commit(session, given.timeoutOr(session.timeout), Step.getsOf(items)).read().stream().map(Commit::itemIn).toList();
+        return new Commit(session, given.timeoutOr(session.timeout), Step.getsOf(items))
+                .read()
+                .stream()
+                .map(Commit::itemIn)
+                .toList();
     }
 
     /**
@@ -258,7 +262,9 @@ public final class Client implements AutoCloseable {
             throw KvsException.invalid("unique names an index that is not in indexes");
         }
         List<Map<String, Object>> all = new ArrayList<>();
-        indexes.forEach((name, text) -> all.add(Indexes.define(name, String.valueOf(text), unique.get(name))));
+        indexes.forEach(
+                (name, text)
+                        -> all.add(Indexes.define(name, String.valueOf(text), unique.get(name))));
         return all;
     }
 

@@ -347,7 +347,8 @@ public final class Table {
      * @return their count, and its sum, min, max and average
      */
     public Stats stats(String index, Option... more) {
-        return stats(new Range(this, Objects.requireNonNullElse(index, ""), statsOptions(more)).groups());
+        return stats(new Range(this, Objects.requireNonNullElse(index, ""), statsOptions(more))
+                             .groups());
     }
 
     /**

@@ -15,9 +15,9 @@ final class TableSettings {
     private static final Set<String> PLACEMENT =
             Set.of("partitions", "replication_factor", "min_in_sync_replicas");
     // What a setting is if the description of a table leaves it out.
-    private static final Map<String, Object> UNSAID = Map.of("when_full", "refuse", "durability",
-            "always", "slots", "off", "packing", "blocks", "split_above_bytes", "16MiB",
-            "keep_previous", false);
+    private static final Map<String, Object> UNSAID =
+            Map.of("when_full", "refuse", "durability", "always", "slots", "off", "packing",
+                    "blocks", "split_above_bytes", "16MiB", "keep_previous", false);
     private static final Pattern AMOUNT = Pattern.compile("(\\d+(?:\\.\\d+)?) ?([A-Za-z]+)");
     private static final Map<String, Long> UNITS =
             Map.of("ms", 1L, "s", 1000L, "m", 60_000L, "h", 3_600_000L, "d", 86_400_000L, "B", 1L,

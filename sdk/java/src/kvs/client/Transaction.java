@@ -135,7 +135,8 @@ public final class Transaction extends Writes<Transaction> {
      * @return all items, or the first ones
      */
     public List<Item> query(Table table, String index, Option... more) {
-        Options options = Table.rangeOptions("query", more, Name.ORDER, Name.SELECT, Name.VALUES, Name.PAGE_LIMIT);
+        Options options = Table.rangeOptions(
+                "query", more, Name.ORDER, Name.SELECT, Name.VALUES, Name.PAGE_LIMIT);
         return items(table, Objects.requireNonNullElse(index, ""), options);
     }
 
@@ -160,7 +161,9 @@ public final class Transaction extends Writes<Transaction> {
      * @return their number
      */
     public long count(Table table, String index, Option... more) {
-        return (Long) summary(table, Objects.requireNonNullElse(index, ""), Table.rangeOptions("count", more)).get("count");
+        return (Long) summary(
+                table, Objects.requireNonNullElse(index, ""), Table.rangeOptions("count", more))
+                .get("count");
     }
 
     /**
@@ -184,7 +187,8 @@ public final class Transaction extends Writes<Transaction> {
      * @return their count, and its sum, min, max and average
      */
     public Stats stats(Table table, String index, Option... more) {
-        return Table.stats(groupsIn(summary(table, Objects.requireNonNullElse(index, ""), Table.statsOptions(more))));
+        return Table.stats(groupsIn(
+                summary(table, Objects.requireNonNullElse(index, ""), Table.statsOptions(more))));
     }
 
     /**
@@ -208,12 +212,14 @@ public final class Transaction extends Writes<Transaction> {
      * @return the Stats by the value of the path; with several paths, by a List of values
      */
     public Map<Object, Stats> groups(Table table, String index, Option... more) {
-        return groupsIn(summary(table, Objects.requireNonNullElse(index, ""), Table.groupOptions(more)));
+        return groupsIn(
+                summary(table, Objects.requireNonNullElse(index, ""), Table.groupOptions(more)));
     }
 
     private List<Item> items(Table table, String index, Options options) {
         Step query = new Step(table, new Range(table, index, options).itemsQuestion());
-        return Pages.listOf("items", row -> Item.of(row, table.mapper)).apply(call(() -> ask(query)));
+        return Pages.listOf("items", row -> Item.of(row, table.mapper))
+                .apply(call(() -> ask(query)));
     }
 
     private Map<String, Object> summary(Table table, String index, Options options) {
@@ -227,9 +233,11 @@ public final class Transaction extends Writes<Transaction> {
 
     private Map<String, Object> ask(Step query) {
         String table = query.table().name;
-        if (writes.stream().anyMatch(w -> w.table().name.equals(table) && !w.operation().onlyReads())) {
-            throw KvsException.invalid("transaction: a query would not see the function's own writes to "
-                    + table + ". Query the table before you write to it");
+        if (writes.stream().anyMatch(
+                    w -> w.table().name.equals(table) && !w.operation().onlyReads())) {
+            throw KvsException.invalid(
+                    "transaction: a query would not see the function's own writes to " + table
+                    + ". Query the table before you write to it");
         }
         note(query);
         fetch(known.containsKey(query.name()) ? List.of() : List.of(query.name()));
@@ -347,7 +355,8 @@ public final class Transaction extends Writes<Transaction> {
         try {
             results = read.send();
         } catch (KvsException e) {
-            if (e.status != 403 && !OBSOLETE_STATUSES.contains(e.status) && !"held".equals(e.code)) {
+            if (e.status != 403 && !OBSOLETE_STATUSES.contains(e.status)
+                    && !"held".equals(e.code)) {
                 throw e;
             }
             reserved.clear();
