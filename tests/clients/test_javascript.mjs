@@ -513,8 +513,11 @@ test('an aborted function releases its items', async (t) => {
   let runs = 0;
   const work = async (tx) => {
     await tx.get(table, 'tx-e');
-    if (++runs === 1) await table.put('tx-e', 1);
-    else controller.abort();
+    if (++runs === 1) {
+      const other = kvs.connect(process.env.KVS_URL);
+      await other.table(table.name).put('tx-e', 1);
+      other.close();
+    } else controller.abort();
     tx.put(table, 'tx-e', 2);
   };
   await assert.rejects(
@@ -574,7 +577,7 @@ test('the README says what works', async () => {
     server.close();`);
   assert.match(
     said,
-    /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n){ title: 'Printer' } null 1\n1 \d+-\d+\n2 2\n1 enter\n1970\nput 45\nfalse\n$/,
+    /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n){ title: 'Printer' } null 1\n1 \d+-\d+\n2 2\n1 enter\n1970\nDuplicate mail\nput 45\nfalse\n$/,
   );
   assert.equal(visits, 'visit 1, visit 2\ntrue\n');
 });

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Users who pay each other. The page "Transactions" of the manual explains it.
+"""Users who pay each other and hold seats. The page "Transactions" of the manual
+explains it.
 
     wallets.py [URL]
 """
@@ -15,8 +16,9 @@ import kvs
 client = kvs.connect(sys.argv[1] if len(sys.argv) > 1 else "http://127.0.0.1:9200")
 for name in ("wallets", "payments", "users"):
     client.create_table(name, if_absent=True)
+client.create_table("holds", indexes={"customer": "$.customer"}, if_absent=True)
 wallets, payments = client.table("wallets"), client.table("payments")
-users = client.table("users")
+users, holds = client.table("users"), client.table("holds")
 
 
 class TooPoor(Exception):
@@ -35,6 +37,16 @@ def pay(payment: str, payer: str, payee: str, amount: int) -> None:
         tx.put(payments, payment, {"from": payer, "to": payee, "amount": amount})
 
     client.transaction(transfer)
+
+
+def hold(seat: str, customer: str) -> bool:
+    def take(tx: kvs.Transaction) -> bool:
+        if tx.count(holds, "customer", eq=customer) >= 4:
+            return False
+        tx.put(holds, seat, {"customer": customer}, if_absent=True, ttl="10m")
+        return True
+
+    return client.transaction(take)
 
 
 def sign_up(user: str, address: str) -> bool:
@@ -68,6 +80,10 @@ def main() -> None:
         pay("p10", "ann", "bob", 31)
     except TooPoor as error:
         print("too poor:", error)
+
+    with ThreadPoolExecutor(12) as threads:
+        held = threads.map(hold, [f"seat{n}" for n in range(12)], ["ann"] * 12)
+        print("of 12 holds at once,", sum(held), "succeed and", holds.count(), "exist")
 
 
 if __name__ == "__main__":

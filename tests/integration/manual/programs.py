@@ -26,6 +26,7 @@ bob: True
 totals meanwhile: 200
 ann has 30 and bob has 170
 too poor: ann
+of 12 holds at once, 4 succeed and 4 exist
 """
 PAGES = {
     "modelling": ("helpdesk", HELPDESK),
