@@ -99,6 +99,7 @@ static const struct kvs_param TOKENS_PARAMS[] = {
     KVS_QUERY("sha256_prefix", STR, .min = 16, .max = 16,
               .help = "only the tokens whose `sha256` begins with these 16 digits, to find out "
                       "whether the cluster has a token from an archive"),
+    MAP_VERSION,
 };
 static const struct kvs_param TOKEN_PARAM[] = {
     IN_PATH("name", "name of the token"),

@@ -650,6 +650,16 @@ static enum outcome check_name(struct archive *a, const struct range *r, const c
                     table, r->series.table);
 }
 
+static int has_wanted_range(const struct archive *a)
+{
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (range_is_wanted(a, r)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 const struct range *range_choose(struct archive *a, const char *table, uint64_t at_ms)
 {
     const struct range *r = NULL;
@@ -667,7 +677,7 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
         return r;
     }
     if (option_set(a->ctl, "history")) {
-        if (a->ctl->line.word_count > 1) {
+        if (a->ctl->line.word_count > 1 || !has_wanted_range(a)) {
             (void)fail(a->ctl, MISSING,
                        "%s has no history %s with this point in time. To list them:", table,
                        option_text(a->ctl, "history"));

@@ -325,6 +325,7 @@ def cloned():
         status=3,
         says="has no history 3",
     )
+    new.ctl("restore", archive.where, "--history", 3, status=3, says="has no history 3")
     new.restores(archive, "orders", None, model.items, "--history", 1)
     new.restores(archive, "orders", None, clones.items, "--history", 2)
     new.stop()

@@ -416,6 +416,7 @@ CLUSTER = [
         members={"detail": lambda d: "heartbeat_interval'" in d}),
     Row("PATCH", "/v1/configuration", 400, "invalid_setting", {"heartbeat_interval": "soon"}, [JSON]),
     get("/v1/tokens", raw=b'{"required":false,"tokens":[]}'),
+    Row("GET", "/v1/tokens", 200, headers=[("KVS-Map-Version", "1")], has=["KVS-Map-Version"]),
     Row("POST", "/v1/tokens", 409, "conflict", {"name": "shop", "role": "viewer"}, [JSON]),
     Row("PATCH", "/v1/tokens/shop", 404, "not_found", {"rate": 100}, [JSON]),
     Row("PATCH", "/v1/tokens/shop", 400, "invalid_body", {"rate": 0}, [JSON]),

@@ -69,6 +69,10 @@ printf '\tid\n0\ta\n' | takes 'the row numbers of pandas' 'a {"id":"a"}' --key i
 printf '\tid\n0\ta\n' | refuses 'a column without a name' 'the first column has no name' --key id
 printf '"","n"\n"fox",4\n' | takes 'the row names of R' 'fox {"column1":"fox","n":4}' --key column1
 printf 'id,n\na,1\n\xef\xbb\xbf"id",n\nb,2\n' | takes 'two files' $'a {"id":"a","n":1}\nb {"id":"b","n":2}' --key id
+printf '1,ann\n2,bob\nid,name\n4,dan\n' >sorted.csv
+refuses 'rows before the header' 'add --lose titles' --key id <sorted.csv
+takes 'the same with consent' '4 {"id":4,"name":"dan"}' --key id --lose titles <sorted.csv
+printf 'user,name,age\n1,ann,30\nid,name\n4,dan\n' | refuses 'a wider file before the header' 'looks like data' --key id
 printf 'id,n\na,x\nn,id\n2,b\n' | refuses 'two files with other columns' 'line 3 is a header' --key id
 printf 'id,n\na,"1"x\n' | refuses 'text after a quote' 'line 2: text follows a closing quote' --key id
 printf 'id,n\na,"1\nb,"2"\n' | refuses 'an open quote' 'line 2: a quote is not closed' --key id

@@ -120,6 +120,14 @@ def test_entries_need_their_index_unless_they_were_derived(
     assert len(bring(records, "--ignore indexes")[1]) == 1
 
 
+def test_an_index_with_a_path_does_not_replace_given_entries(bring):
+    indexes = [{"name": "tag", "type": "string", "path": "/tag"}]
+    item = {"key": "a", "value": {"tag": "b"}, "indexes": {"tag": ["a"]}}
+    said, items = bring([item | {"derived": ["other"]}], "", 1, indexes=indexes)
+    assert not items and "--ignore indexes" in said
+    assert len(bring([item | {"derived": ["tag"]}], "", indexes=indexes)[1]) == 1
+
+
 def test_a_member_derived_without_entries_is_data(bring):
     said, _ = bring([{"key": "a", "value": 1, "derived": ["x"]}], "", status=1)
     assert "--ignore derived" in said
