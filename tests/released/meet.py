@@ -132,6 +132,16 @@ def subscribe_and_wait(cluster: Cluster, step: int) -> None:
             one.close()
 
 
+def name_new_settings(cluster: Cluster, step: int) -> None:
+    """All metadata servers apply a change that has the settings of this version with their default values, or none does."""
+    members = [cluster.servers[f"metadata-{n}"] for n in (1, 2, 3)]
+    change = {"max_items": 1000 + step, "check": None, "keep_previous": False}
+    if members[1].ask("PATCH", "/v1/tables/t", change)[0] == 200:
+        until("all have the change", lambda: all(m.want(200, "GET", "/v1/tables/t")["max_items"] == 1000 + step for m in members))
+    status, page = cluster.servers["storage-1"].ask("GET", "/v1/tables/t/items?where=is(@,'number')")[:2]
+    same(status in (200, 409), True, f"a new function gets {status}: {page}")
+
+
 def upgrade(cluster: Cluster, old: Tree) -> int:
     """One server at a time. Keeps a copy of each old directory, and returns the feature level."""
     order = ["storage-1", "metadata-2", "metadata-1", "storage-3", "metadata-3", "storage-2"]
@@ -155,6 +165,7 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
         cluster.until_healthy()
         use(cluster, step)
         subscribe_and_wait(cluster, step)
+        name_new_settings(cluster, step)
         for asked in STORAGE:
             same(replay(cluster.servers[asked]), replied, f"the replies of {asked} after the upgrade of {name}")
     until("the level rises", lambda: cluster.get("/v1/cluster").get("feature_level", 0) > level)

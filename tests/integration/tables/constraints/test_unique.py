@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 from harness import until
-from constrained import MAIL, SEAT, Table, put, send, servers
+from constrained import MAIL, SEAT, SETTINGS, Table, put, send, servers
 
 c = servers(1, 3)
 
@@ -90,6 +90,8 @@ def test_arrays_and_given_values_are_unique(c):
     given = [put(key, {}, indexes={"code": "x"}) for key in "cd"]
     assert sorted(r["status"] for r in t.batch(*given)) == [201, 409]
     assert t.server.ask("PATCH", t.path, {"durability": "interval"})[0] == 400
+    status, problem = t.server.ask("PATCH", t.path, {"indexes": [{"name": "code"}]})
+    assert status == 400 and "would lose its entries" in problem["detail"]
 
 
 def test_procedure_cannot_take_a_value(c):
@@ -199,3 +201,33 @@ def test_kvsctl_makes_indexes_unique(c):
     assert s.ctl("tables", "change", name, "--unique", "mail", *nick)[0] == 0
     shown = s.ctl("tables", "show", name, "-o", "table")[1]
     assert "/mail, unique\n" in shown and "/seat, unique in each partition key" in shown
+
+
+def test_retry_of_a_batch_keeps_its_order_after_a_partition_was_away(cluster):
+    c = cluster(3, *SETTINGS)
+    here, _, away = c.servers
+    for server in c.servers:
+        server.start()
+    c.wait_level()
+    until("all are known", lambda: len(here.must("GET", "/v1/nodes")["nodes"]) == 3)
+    t = Table(c, partitions=6, replication_factor=1, indexes=[MAIL])
+    c.wait_whole()
+    keys = [f"k{n}" for n in range(20)]
+    batch = [o for k in keys for o in (mail(k, k), {"op": "delete", "key": k})]
+    away.stop()
+    once = {"Idempotency-Key": "once"}
+    _, results = here.ask("POST", t.path + "/batch", batch, once)
+    assert {result["status"] for result in results} == {503}
+    away.start()
+    _, results = t.ask("POST", t.path + "/batch", batch, once="once")
+    assert [result["status"] for result in results] == [201, 204] * len(keys)
+
+
+def test_many_values_in_many_partitions_fit_into_little_memory(cluster):
+    c = cluster(1, *SETTINGS, "plugins.service.storage.memory_limit=128MiB")
+    c.servers[0].start()
+    c.wait_level()
+    t = Table(c, partitions=128, indexes=[MAIL])
+    puts = [mail(f"k{n}", f"{n:0200}") for n in range(5000)]
+    _, results = t.ask("POST", t.path + "/batch?atomic=true", puts)
+    assert {result["status"] for result in results} == {201}

@@ -40,6 +40,20 @@ static int filter_check(struct kvs_request *req, const char *text, struct kvs_er
                    result.detail != NULL ? result.detail : "out of memory");
 }
 
+/* Whether an index would be built again for its uniqueness, although it has no path to build it
+ * from. */
+static int would_lose_entries(const struct meta_index *ix, const struct meta_spec *before)
+{
+    for (uint32_t i = 0; before != NULL && ix->path[0] == '\0' && i < before->index_count; i++) {
+        const struct meta_index *old = &before->indexes[i];
+
+        if (strcmp(old->name, ix->name) == 0 && old->path[0] == '\0' && old->unique != ix->unique) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 int indexes_check(struct kvs_request *req, const struct meta_spec *spec,
                   const struct meta_spec *before, struct kvs_error *err)
 {
@@ -48,6 +62,12 @@ int indexes_check(struct kvs_request *req, const struct meta_spec *spec,
         struct index_paths paths;
         struct kvs_error why;
 
+        if (would_lose_entries(ix, before)) {
+            return kvs_err(err, KVS_EINVAL,
+                           "index '%s' has no path, so it would lose its entries if 'unique' "
+                           "changed: add another index, and write the items again",
+                           ix->name);
+        }
         if (is_new(ix, before) && has_star(ix->path)) {
             return kvs_err(err, KVS_EINVAL,
                            "'path' of index '%s': a JSON Pointer has no step *. To index all "

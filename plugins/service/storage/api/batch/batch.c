@@ -178,7 +178,7 @@ static enum progress group_write(struct batch_loop *l, struct group *g, uint32_t
     g->under_way += g->slices++ == 0 ? 2 : 1;
     if (rc == 0) {
         rc = write_uniquely(svc, map_table_by_id(loop_here(svc)->map, g->b->table_id), g->partition,
-                            p, &s->wb, &g->search, &l->task);
+                            p, &s->wb, &l->search, &l->task);
     }
     if (rc == WRITE_MUST_LOOK) {
         g->under_way -= --g->slices == 0 ? 2 : 1;

@@ -60,7 +60,6 @@ struct group {
     struct batch_request *b;
     struct kvs_arena arena; /* used only by the partition's loop */
     struct ticket ticket;
-    struct search *search;
     uint64_t size; /* of the keys and values that it adds */
     uint32_t partition;
     uint32_t goes;   /* 1 if the group is sent in this attempt */
@@ -91,6 +90,7 @@ struct batch_loop {
     uint32_t is_paused;
     uint64_t horizon;      /* for the groups that only read */
     struct hold_wait wait; /* after one slice has waited in vain, the next ones do not wait */
+    struct search *search; /* in the arena of one of its groups; or NULL */
     struct kvs_reservation results; /* the values that its groups have read */
 };
 

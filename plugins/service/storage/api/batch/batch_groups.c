@@ -249,8 +249,7 @@ void groups_renew(struct batch_request *b)
             g->place = g->wb.begin;
             g->away.call.peer = NULL;
             g->rc = 0;
-            g->search = NULL; /* these two are in the arena */
-            g->wb.held_detail = NULL;
+            g->wb.held_detail = NULL; /* it is in the arena */
             kvs_arena_fini(&g->arena);
             kvs_arena_init(&g->arena, b->svc->host, NULL, 0);
         }

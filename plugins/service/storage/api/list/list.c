@@ -87,7 +87,7 @@ static int answer_failure(struct list *l)
 {
     struct kvs_request *req = l->req;
     uint32_t building = 0, gone = 0, not_leader = 0, too_few = 0, no_memory = 0, undecided = 0;
-    uint32_t no_room = 0;
+    uint32_t no_room = 0, is_too_old = 0;
     const char *held = NULL;
 
     for (uint32_t i = 0; i < l->share_count; i++) {
@@ -97,6 +97,7 @@ static int answer_failure(struct list *l)
         too_few |= l->shares[i].too_few;
         no_memory |= l->shares[i].no_memory;
         no_room |= l->shares[i].no_room;
+        is_too_old |= l->shares[i].is_too_old;
         held = l->shares[i].held[0] != '\0' ? l->shares[i].held : held;
         undecided |= l->shares[i].undecided;
     }
@@ -118,6 +119,10 @@ static int answer_failure(struct list *l)
     }
     if (gone) {
         kvs_refuse(req, 404, "table_not_found", "the table was deleted");
+    } else if (is_too_old) {
+        kvs_refuse(req, 409, "upgrade_unfinished",
+                   "another server does not understand this filter: upgrade the servers that GET "
+                   "/v1/cluster names in feature_level_held_by");
     } else if (building) {
         problem_building(req);
     } else if (held != NULL) {

@@ -123,6 +123,7 @@ struct share {
     /* Why the request fails. `undecided`: the first entry may be an item that is being renewed; see
      * partition_undecided. */
     uint32_t building, gone, not_leader, too_few, no_memory, undecided;
+    uint32_t is_too_old;         /* another server does not understand the filter */
     uint32_t no_room;            /* another server had no memory for it */
     char held[HELD_DETAIL_SIZE]; /* T8: the intent for which it has waited in vain; or empty */
     struct hold_wait wait;

@@ -103,6 +103,8 @@ static void refusal_take(struct share *sh)
         (void)snprintf(sh->held, sizeof sh->held, "%.*s", (int)sizeof sh->held - 1, problem.detail);
     } else if (away_was_refused(&sh->away, "busy", &problem)) {
         sh->no_room = 1;
+    } else if (sh->away.call.status == 400 && forms_are_given(&sh->list->q.forms)) {
+        sh->is_too_old = 1;
     } else {
         sh->not_leader = 1;
     }

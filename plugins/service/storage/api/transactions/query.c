@@ -135,7 +135,7 @@ static const char *if_version_take(struct reading *rd, const struct kvs_json_val
         return "'if_version' is given twice";
     }
     rd->if_version = v->text;
-    return v->type == KVS_JSON_STRING && v->text.len == 2 * QUERY_VERSION_SIZE
+    return v->type == KVS_JSON_STRING && v->text.len == (size_t)2 * QUERY_VERSION_SIZE
                ? NULL
                : "if_version must be the version in an earlier result of this query";
 }

@@ -7,10 +7,13 @@
 /* The highest bits of an id are its rank. */
 #define RANK_SHIFT 60u
 #define RANK_MAX   15u
+/* Each question has a copy of the values, so further partitions are asked only below this size. */
+#define SENT_SIZE_MAX (256u << 10)
 
 struct question {
     struct message message; /* must be first */
     struct seek *seek;
+    size_t size;
 };
 
 static uint64_t id_make(const struct kvs_host *host, uint64_t rank)
@@ -72,12 +75,7 @@ static void taken_take(struct seek *seek, struct kvs_reader *in)
     }
 }
 
-static void question_end(struct seek *seek)
-{
-    if (--seek->awaited_count == 0) {
-        seek->done(seek);
-    }
-}
+static void seek_continue(struct seek *seek);
 
 static void on_answer(struct message *m, int rc)
 {
@@ -93,8 +91,10 @@ static void on_answer(struct message *m, int rc)
     } else {
         seek_trouble(seek, reply == REPLY_NO ? TROUBLE_COLLISION : TROUBLE_STALE);
     }
+    seek->sent_bytes -= q->size;
+    seek->awaited_count--;
     kvs_free(seek->svc->host, &transaction_memory, q, sizeof *q);
-    question_end(seek);
+    seek_continue(seek);
 }
 
 static int may_be_in(const struct table *t, uint32_t partition, const struct taking *one)
@@ -126,8 +126,33 @@ static void partition_ask(struct seek *seek, const struct table *t, uint32_t par
             kvs_buf_sized(&q->message.body, one->value);
         }
     }
+    q->size = q->message.body.len;
+    seek->sent_bytes += q->size;
     seek->awaited_count++;
     message_send(seek->svc, &q->message, on_answer);
+}
+
+/* A question may be answered while it is sent. */
+static void seek_continue(struct seek *seek)
+{
+    const struct map *m = loop_here(seek->svc)->map;
+    const struct table *t = m == NULL ? NULL : map_table_by_id(m, seek->table_id);
+
+    if (seek->is_asking) {
+        return;
+    }
+    if (t == NULL) {
+        seek_trouble(seek, TROUBLE_STALE);
+    }
+    seek->is_asking = 1;
+    while (t != NULL && seek->trouble == TROUBLE_NONE && seek->asked_count < t->partition_count &&
+           seek->sent_bytes < SENT_SIZE_MAX) {
+        partition_ask(seek, t, seek->asked_count++);
+    }
+    seek->is_asking = 0;
+    if (seek->awaited_count == 0) {
+        seek->done(seek);
+    }
 }
 
 void seek_begin(struct seek *seek, const struct table *t)
@@ -139,9 +164,7 @@ void seek_begin(struct seek *seek, const struct table *t)
         k->all[i].state = TAKING_FREE;
     }
     seek->trouble = TROUBLE_NONE;
-    seek->awaited_count = 1;
-    for (uint32_t i = 0; i < t->partition_count; i++) {
-        partition_ask(seek, t, i);
-    }
-    question_end(seek);
+    seek->table_id = t->id;
+    seek->asked_count = 0;
+    seek_continue(seek);
 }

@@ -269,7 +269,9 @@ struct seek {
     struct kvs_problem
         problem; /* these two are of TROUBLE_ERROR, and in the arena of the takings */
     const char *detail;
-    uint32_t awaited_count;
+    /* Used by seek.c. */
+    uint32_t table_id, asked_count, awaited_count, is_asking;
+    uint64_t sent_bytes; /* of the questions that are awaited */
 };
 
 /* seek->done may be called before this returns. */

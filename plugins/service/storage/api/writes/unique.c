@@ -102,6 +102,7 @@ int write_uniquely(struct storage *s, const struct table *t, uint32_t partition,
         own->takings.arena = wb->arena;
         own->seek.svc = s;
     }
+    own->takings.is_stuck &= own->own.partition == partition;
     own->own = address_of(t, partition);
     own->takings.is_alone = t->partition_count == 1;
     own->takings.next_id = looker_id(s->host, own->collision_count);

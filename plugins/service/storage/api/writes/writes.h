@@ -60,7 +60,8 @@ struct search;
 
 /* U15: partition_write for a partition that may have unique indexes. After WRITE_MUST_LOOK, `task`
  * is run later on this loop, and calls this again with the same *search. That begins as NULL, and
- * is allocated in wb->arena. */
+ * is allocated in wb->arena. The groups of a batch share it, so that they do not each wait for a
+ * partition that does not answer. */
 int write_uniquely(struct storage *s, const struct table *t, uint32_t partition,
                    struct partition *p, struct write_batch *wb, struct search **search,
                    struct kvs_task *task);

@@ -7,6 +7,7 @@
 
 #include "kvs/method.h"
 #include "operations/checks.h"
+#include "operations/takings.h"
 
 #define ENTRY_OVERHEAD 40u /* about what an entry of an index takes besides its value and name */
 /* Patches fill a batch only so far, which leaves room for the other operations and the response. */
@@ -550,6 +551,10 @@ uint32_t op_run(struct partition *p, struct batch *b, struct write_batch *wb, st
     }
     if (op->unread != NULL && op->kind != WRITE_GET && *op->unread != WRITE_NONE) {
         return *op->unread;
+    }
+    if (KVS_UNLIKELY(wb->takings != NULL) && wb->takings->is_stuck) {
+        op->detail = wb->takings->failure;
+        return WRITE_HELD;
     }
     op->takings = wb->takings;
     op->must_fit = (op->kind == WRITE_PUT || op->kind == WRITE_PATCH) && !p->conf.limits.is_copy;

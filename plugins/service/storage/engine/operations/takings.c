@@ -119,6 +119,7 @@ const struct item *owner_find(struct partition *p, struct kvs_slice value, uint3
     uint64_t reads = p->counts.reads;
     const struct item *it;
 
+    KVS_ASSERT(p->host, v.position.ptr != NULL);
     memcpy(behind, v.position.ptr, v.position.len);
     range.high.len = position_behind(behind, v.position.len);
     range.high.ptr = range.high.len == 0 ? NULL : behind;
@@ -244,6 +245,7 @@ static int value_test(void *test, struct secondary *s, struct kvs_slice value)
     }
     if (k->stage == TAKINGS_ENFORCED) {
         t->op->detail = k->failure;
+        k->is_stuck = 1;
         return WRITE_HELD;
     }
     /* U17: only a look waits for an owner that is held, or removes one that has expired. */

@@ -32,6 +32,9 @@ struct takings {
     /* The look has not ended in time. Operations with unknown values then get WRITE_HELD, with this
      * detail. Otherwise it is NULL. */
     const char *failure;
+    /* An operation has got WRITE_HELD for its value. Then all later ones get that too, so that a
+     * retry runs them in their order. */
+    uint32_t is_stuck;
     uint64_t id, next_id; /* of the claim, and of the one that the next call may make */
 
     /* Used by the engine. */
