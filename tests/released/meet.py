@@ -137,8 +137,8 @@ def name_new_settings(cluster: Cluster, step: int) -> None:
     members = [cluster.servers[f"metadata-{n}"] for n in (1, 2, 3)]
     change = {"max_items": 1000 + step, "check": None, "keep_previous": False}
     if members[1].ask("PATCH", "/v1/tables/t", change)[0] == 200:
-        until("all have the change", lambda: all(m.want(200, "GET", "/v1/tables/t")["max_items"] == 1000 + step for m in members))
-    status, page = cluster.servers["storage-1"].ask("GET", "/v1/tables/t/items?where=is(@,'number')")[:2]
+        until("all have the change", lambda: all(m.want(200, "GET", "/v1/tables/t")[1]["max_items"] == 1000 + step for m in members))
+    status, _, page = cluster.servers["storage-1"].ask("GET", "/v1/tables/t/items?where=is(@,'number')")
     same(status in (200, 409), True, f"a new function gets {status}: {page}")
 
 
