@@ -110,10 +110,12 @@ static void compose(struct kvs_buf *b, const struct kvs_problem *p, const char *
         kvs_buf_printf(b, ",\"limit\":%" PRIu64, p->limit);
     }
     put_text(b, "role", p->role);
-    put_text(b, "needs", p->needs);
-    if (p->index.len > 0) {
+    /* The structure cannot grow, so a duplicate has its index in `needs`, up to a quote. */
+    if (p->needs != NULL && p->code != NULL && strcmp(p->code, "duplicate") == 0) {
         kvs_buf_append_str(b, ",\"index\":");
-        kvs_json_str(b, p->index);
+        kvs_json_str(b, kvs_slice(p->needs, strcspn(p->needs, "'")));
+    } else {
+        put_text(b, "needs", p->needs);
     }
     put_text(b, "reason", p->reason < KVS_ARRAY_COUNT(REASONS) ? REASONS[p->reason] : NULL);
     if (p->retry_after_ms != 0) {

@@ -618,7 +618,6 @@ struct kvs_problem {
     /* For 429 and 503; 0: none. Also sent as Retry-After, rounded up to seconds. */
     uint64_t retry_after_ms;
     const char *role, *needs; /* for 403: the caller's role, and the one that is needed; or NULL */
-    struct kvs_slice index;   /* for `duplicate`: the name of the unique index; or missing */
 };
 
 /* Sets the response to a problem (application/problem+json). `detail` should say what the caller

@@ -479,6 +479,6 @@ void problem_of(const struct write_op *op, uint64_t limit, struct kvs_problem *r
         *ret_detail = op->detail;
     }
     if (op->result == WRITE_DUPLICATE) {
-        ret->index = duplicate_index(*ret_detail);
+        ret->needs = duplicate_index(*ret_detail);
     }
 }

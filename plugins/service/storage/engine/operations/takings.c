@@ -78,11 +78,11 @@ const char *duplicate_text(const struct secondary_def *def, struct kvs_arena *ar
         def->path[0] == '\0' ? "" : " at ", def->path);
 }
 
-struct kvs_slice duplicate_index(const char *text)
+const char *duplicate_index(const char *text)
 {
     const char *quote = strchr(text, '\'');
 
-    return quote == NULL ? kvs_slice(NULL, 0) : kvs_slice(quote + 1, strcspn(quote + 1, "'"));
+    return quote == NULL ? NULL : quote + 1;
 }
 
 int partition_has_unique(const struct partition *p)

@@ -57,8 +57,8 @@ void takings_sort(struct takings *k);
 /* Searches those that were sorted. They must belong to one table. */
 struct taking *taking_find(const struct takings *k, struct kvs_slice value);
 int partition_has_unique(const struct partition *p);
-/* The name of the index, within a result of the next function. */
-struct kvs_slice duplicate_index(const char *text);
+/* Where the name of the index begins in a result of the next function; or NULL. */
+const char *duplicate_index(const char *text);
 /* What is wrong with a value of this index. Returns NULL if out of memory. */
 const char *duplicate_text(const struct secondary_def *def, struct kvs_arena *arena);
 
