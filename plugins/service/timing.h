@@ -6,6 +6,7 @@
  *   default  limit
  *     50 ms  slow wait      a replica is slow from here on, if the others are ten times as fast
  *    100 ms  heartbeat_interval
+ *    100 ms  loan wait      an idle leader answers a follower that asks for loans
  *    200 ms  slow sync      a disk is slow from here on, if the others are much faster
  *    400 ms  lease
  *    500 ms  fetch wait     an idle leader answers its follower
@@ -60,6 +61,12 @@ static inline uint64_t timing_fetch_timeout_ms(struct timing t)
 static inline uint64_t timing_fetch_wait_ms(struct timing t)
 {
     return timing_fetch_timeout_ms(t) / 6;
+}
+
+/* R26: a loan ends with a lease, so it has to be renewed as often. */
+static inline uint64_t timing_loan_wait_ms(struct timing t)
+{
+    return timing_at_most(timing_fetch_wait_ms(t), timing_at_least(t.lease_ms / 4, 10));
 }
 
 /* R18: the metadata leader acts a horizon later, so about when a silent server would be fenced. */

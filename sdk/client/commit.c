@@ -188,6 +188,9 @@ static void make_request(struct call *call, const struct commit *m)
     if (m->positions != NULL) {
         call_header(call, "KVS-Positions", m->positions);
     }
+    if (m->is_write && m->is_of_function) { /* which returns no results */
+        call_header(call, "KVS-Versions", "optional");
+    }
     if (m->is_write && m->reservation != NULL) { /* a function waits when it reserves, not here */
         call_header(call, "KVS-If-Busy", "fail");
     }

@@ -178,7 +178,8 @@ static void stats_try(struct kvs_arena *arena, struct kvs_slice value, struct kv
         apply(arena, (struct forms){.select = kvs_slice_str("$")}, value, &all) != FORMS_DONE) {
         return;
     }
-    if (stats_add(stats, all.selected, &detail) && stats_add(stats, all.selected, &detail)) {
+    if (stats_add(stats, all.selected, NULL, &detail) &&
+        stats_add(stats, all.selected, NULL, &detail)) {
         kvs_buf_init(&b, arena->host, &(struct kvs_mem_tag){"fuzz"});
         stats_put(stats, &b);
         json_check(kvs_buf_slice(&b));

@@ -7,6 +7,7 @@
 
 #include "disks.h"
 #include "lease.h"
+#include "loans.h"
 #include "state.h"
 
 #define STATES_MAX 60000000u
@@ -34,6 +35,12 @@ static const struct wrong_lease {
 #define LEASE_VARIANT(id, name, what) [id] = {name, what},
     LEASE_VARIANTS(LEASE_VARIANT)
 #undef LEASE_VARIANT
+};
+
+static const struct wrong_lease WRONG_LOANS[LOAN_VARIANT_COUNT] = {
+#define LOAN_VARIANT(id, name, what) [id] = {name, what},
+    LOAN_VARIANTS(LOAN_VARIANT)
+#undef LOAN_VARIANT
 };
 
 /* All schedules within these bounds are tried. CI should need less than a minute. */
@@ -270,6 +277,18 @@ static int lease_check(void)
     return failed;
 }
 
+static int loans_check(void)
+{
+    struct search_result r = search_run(&LOAN_MODEL, STATES_MAX, 1);
+    int failed = tell("loans", r, r.exhausted != 0);
+
+    for (loan_wrong = 1; loan_wrong < LOAN_VARIANT_COUNT; loan_wrong++) {
+        r = search_run(&LOAN_MODEL, STATES_MAX, 0);
+        failed |= tell(WRONG_LOANS[loan_wrong].name, r, r.broken != NULL);
+    }
+    return failed;
+}
+
 /* Shows how a wrong rule leads to a violation. */
 static int trace(const char *name)
 {
@@ -297,6 +316,13 @@ static int trace(const char *name)
             return 0;
         }
     }
+    for (loan_wrong = 1; loan_wrong < LOAN_VARIANT_COUNT; loan_wrong++) {
+        if (strcmp(WRONG_LOANS[loan_wrong].name, name) == 0) {
+            (void)printf("%s\n", WRONG_LOANS[loan_wrong].what);
+            (void)tell(name, search_run(&LOAN_MODEL, STATES_MAX, 1), 1);
+            return 0;
+        }
+    }
     (void)fprintf(stderr, "replication_model: unknown variant '%s'; --list shows all\n", name);
     return 2;
 }
@@ -312,6 +338,9 @@ static int list(void)
     for (int i = 1; i < LEASE_VARIANT_COUNT; i++) {
         (void)printf("%-28s %s\n", WRONG_LEASE[i].name, WRONG_LEASE[i].what);
     }
+    for (int i = 1; i < LOAN_VARIANT_COUNT; i++) {
+        (void)printf("%-28s %s\n", WRONG_LOANS[i].name, WRONG_LOANS[i].what);
+    }
     return 0;
 }
 
@@ -325,6 +354,9 @@ int main(int argc, char **argv)
     if (argc == 2 && strcmp(what, "--long") == 0) {
         return rules_check(run, LONG, sizeof LONG / sizeof *LONG) |
                rules_check(run_disks, DISKS_LONG, sizeof DISKS_LONG / sizeof *DISKS_LONG);
+    }
+    if (argc == 2 && strcmp(what, "--loans") == 0) {
+        return loans_check();
     }
     if (argc == 2 && strcmp(what, "--wrong") == 0) {
         return variants_check();
@@ -346,8 +378,9 @@ int main(int argc, char **argv)
 
         return rules_check(strcmp(what, "--disks") == 0 ? run_disks : run, own, 1);
     }
-    (void)fprintf(stderr, "usage: replication_model --rules | --long | --bounds 'writes=1 ..'\n"
-                          "       replication_model --disk-rules | --disks ['harms=1 ..']\n"
-                          "       replication_model --wrong | --list | --trace VARIANT\n");
+    (void)fprintf(stderr,
+                  "usage: replication_model --rules | --long | --bounds 'writes=1 ..'\n"
+                  "       replication_model --disk-rules | --disks ['harms=1 ..']\n"
+                  "       replication_model --loans | --wrong | --list | --trace VARIANT\n");
     return 2;
 }

@@ -3,7 +3,7 @@ set(folder ${KVS_AREA_DIR})
 set(services ${CMAKE_SOURCE_DIR}/plugins/service)
 add_library(model-objects OBJECT ${folder}/main.c ${folder}/search.c ${folder}/steps.c
   ${folder}/leader.c ${folder}/follower.c ${folder}/node.c ${folder}/log.c ${folder}/metadata.c
-  ${folder}/properties.c ${folder}/heal.c ${folder}/order.c ${folder}/show.c ${folder}/lease.c
+  ${folder}/properties.c ${folder}/heal.c ${folder}/order.c ${folder}/show.c ${folder}/lease.c ${folder}/loans.c
   ${folder}/disks.c ${folder}/disks_rules.c)
 target_include_directories(model-objects PUBLIC ${services}/metadata ${services}/storage
   INTERFACE ${services}/metadata/machine)
@@ -16,6 +16,8 @@ endfunction()
 model_program(replication_model ${services}/metadata/machine/standing.c ${services}/storage/replica/fate.c)
 add_test(NAME replication_model_disks COMMAND replication_model --disks)
 set_tests_properties(replication_model_disks PROPERTIES LABELS sim TIMEOUT 600)
+add_test(NAME replication_model_loans COMMAND replication_model --loans)
+set_tests_properties(replication_model_loans PROPERTIES LABELS sim TIMEOUT 600)
 # The rules are correct, and broken ones are detected. Both need about 25 s of processor time.
 add_test(NAME replication_model COMMAND replication_model --rules)
 add_test(NAME replication_model_wrong COMMAND replication_model --wrong)

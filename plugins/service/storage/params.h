@@ -21,12 +21,13 @@
 /* route_table looks for RESTORE_ARG only there. */
 #define PARAM_IS_LAST(list, index) KVS_STATIC_ASSERT((index) + 1 == list##_COUNT, "it must be last")
 
-/* The choices of `format`, `order`, KVS-Positions and KVS-If-Busy. Those of `read` are
+/* The choices of `format`, `order`, KVS-Positions, KVS-If-Busy and KVS-Versions. Those of `read` are
  * READ_COMMITTED and so on. */
 enum item_format { FORMAT_RAW, FORMAT_ENVELOPE };
 enum query_order { ORDER_ASCENDING, ORDER_DESCENDING };
 enum positions { POSITIONS_NONE, POSITIONS_ITEMS, POSITIONS_LOGS };
 enum if_busy { IF_BUSY_WAIT, IF_BUSY_FAIL };
+enum versions { VERSIONS_REQUIRED, VERSIONS_OPTIONAL };
 
 #define EXAMINED_MAX 100000u
 
@@ -199,7 +200,7 @@ PARAM_INDEXES(PATCH_PARAMS);
     X(P##_GROUP_BY,                                                                                \
       KVS_QUERY("group_by", STR, .min = 1, .max = 2000,                                            \
                 .help = "With count=true: up to four paths. The page has a group for each "        \
-                        "combination of their values, and ends at 1,000 groups"))                  \
+                        "combination of their values, and ends at 10,000 groups"))                 \
     X(P##_LIMIT, KVS_QUERY("limit", UINT, .min = 1, .max = KVS_LIST_LIMIT_MAX,                     \
                            .help = "maximum number of items in a page; default: 100"))             \
     X(P##_MAX_BYTES,                                                                               \
@@ -318,7 +319,12 @@ PARAM_IS_LAST(BATCH_PARAMS, BATCH_RESTORE);
           "KVS-If-Busy", ENUM, .choices = IF_BUSY,                                                 \
           .help =                                                                                  \
               "With `fail`, a transaction that begins with a check does not wait for others that " \
-              "use an item which it both checks and writes. Its first check fails instead."))
+              "use an item which it both checks and writes. Its first check fails instead."))      \
+    X(TRANSACTION_VERSIONS,                                                                        \
+      KVS_HEADER("KVS-Versions", ENUM, .choices = VERSIONS,                                        \
+                 .help =                                                                           \
+                     "With `optional`, the results may lack the versions that the transaction "    \
+                     "has written. Across partitions, it then responds one commit earlier."))
 PARAM_INDEXES(TRANSACTION_PARAMS);
 
 #define TRANSACTION_READ_PARAMS(X) TRANSACTION_RUN(X, TRANSACTION_READ)

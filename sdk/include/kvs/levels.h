@@ -15,6 +15,9 @@
 #define KVS_LEVEL_PRECEDENCE     12u /* transactions take turns when memory is short */
 #define KVS_LEVEL_EXPIRY_RECORDS 12u /* a delete among the writes of a call can be an expiry */
 #define KVS_LEVEL_SAVED_TRACES   12u /* backups and the logs of restored tables have traces */
+#define KVS_LEVEL_SWEEPS         12u /* a server can count and sum its share of a page itself */
+#define KVS_LEVEL_LOANS          12u /* a follower can read pages with the lease of its leader */
+#define KVS_LEVEL_RIDERS         12u /* the writes of a transaction can wait for another commit */
 #define KVS_LEVEL_RULES          12u /* checks, unique indexes, and queries in transactions */
 
 #endif

@@ -138,7 +138,7 @@ static int members_note(struct scan s, struct pointer_document *d)
             if (depth > 1 || closes) {
                 continue;
             }
-            if (d->member_count == DOCUMENT_MEMBERS_MAX) {
+            if (d->member_count == OUTLINE_MEMBER_MAX) {
                 return 0;
             }
             d->members[d->member_count++] = mark + 1;
@@ -164,6 +164,42 @@ int pointer_open(struct kvs_slice json, struct pointer_document *ret)
     }
     ret->member_count = 0;
     return is_closed(s);
+}
+
+size_t pointer_outline(struct kvs_slice json, char outline[OUTLINE_SIZE_MAX])
+{
+    const char *previous = json.ptr;
+    struct pointer_document d;
+    size_t size = 0;
+
+    d.member_count = 0;
+    if (json.len == 0 || json.len > OUTLINED_SIZE_MAX || json.ptr[0] != '{' ||
+        !members_note(scan_begin(json), &d)) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < d.member_count; previous = d.members[i++]) {
+        size_t distance = (size_t)(d.members[i] - previous);
+
+        for (; distance >= OUTLINE_FAR; distance -= OUTLINE_FAR) {
+            outline[size++] = (char)OUTLINE_FAR;
+        }
+        outline[size++] = (char)distance;
+    }
+    return size;
+}
+
+int pointer_open_outlined(struct kvs_slice json, struct kvs_slice outline,
+                          struct pointer_document *ret)
+{
+    if (outline.len == 0) {
+        return pointer_open(json, ret);
+    }
+    ret->json = json;
+    ret->member_count = 0;
+    for (const char *at = json.ptr; outline_next(&outline, &at);) {
+        ret->members[ret->member_count++] = at;
+    }
+    return 1;
 }
 
 /* ---- single steps ---------------------------------------------------------------------------- */

@@ -7,5 +7,5 @@ set_target_properties(kvs-json PROPERTIES EXPORT_NAME json)
 add_library(kvs::json ALIAS kvs-json)
 
 # What only tables need. It is not installed, so plugins do not depend on PCRE2.
-add_library(kvs-forms STATIC forms.c operators.c patch.c pattern.c selection.c stats.c)
+add_library(kvs-forms STATIC figures.c forms.c operators.c patch.c pattern.c selection.c stats.c)
 target_link_libraries(kvs-forms PUBLIC kvs-json PRIVATE kvs-flags PkgConfig::PCRE2)

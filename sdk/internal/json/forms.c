@@ -27,6 +27,8 @@ struct parsed_forms {
     struct patch operations;
     int may_deepen; /* beyond the limit */
     struct selection *selection;
+    int reads_names; /* the paths of the filter have only names */
+    struct outline outline;
 };
 
 static int begins_with(const char *text, const char *word)
@@ -59,6 +61,16 @@ static uint64_t cost_of(const struct arena_job *a, uint64_t bytes)
 
 /* ---- parsing --------------------------------------------------------------------------------- */
 
+static int reads_names(const struct filter *f)
+{
+    for (const struct operand *o = f->last_operand; o != NULL; o = o->earlier) {
+        if ((o->kind == OPERAND_CURRENT || o->kind == OPERAND_ROOT) && !steps_are_names(o->steps)) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
 static int all_parse(struct arena_job *a, const struct forms *forms, struct parsed_forms *p)
 {
     struct job *j = &a->job;
@@ -71,6 +83,8 @@ static int all_parse(struct arena_job *a, const struct forms *forms, struct pars
     if (forms->where.ptr != NULL && !filter_parse(j, forms->where, &p->filter)) {
         return 0;
     }
+    p->reads_names = reads_names(&p->filter);
+    p->outline.read = p->reads_names ? 0 : ALL_MEMBERS;
     if (forms->select.ptr != NULL) {
         p->selection = selection_parse(j, forms->select);
     }
@@ -116,6 +130,11 @@ enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *form
 }
 
 /* ---- applying -------------------------------------------------------------------------------- */
+
+struct outline *forms_outline(struct parsed_forms *parsed)
+{
+    return &parsed->outline;
+}
 
 static enum forms_outcome failure_of(const struct arena_job *a, struct forms_result *ret)
 {
@@ -206,6 +225,7 @@ static int value_check(struct arena_job *a, struct kvs_slice *value, struct form
         arena_job_allow(a, WORK_MAX + WORK_TO_USE_BYTE * (uint64_t)value->len);
         return 1;
     }
+    a->job.outline->read = ALL_MEMBERS;
     if (!document_parse(a, *value, &parsed)) {
         return 0;
     }
@@ -217,13 +237,14 @@ static int value_check(struct arena_job *a, struct kvs_slice *value, struct form
 enum verdict { FAILS, HOLDS, IS_OPEN };
 
 /* Tests the filter without making the whole value compact, unless that takes as long. */
-static enum verdict spaced_test(struct kvs_arena *arena, const struct filter *f,
+static enum verdict spaced_test(const struct arena_job *outer, const struct filter *f,
                                 struct kvs_slice value)
 {
     struct arena_job a;
     int holds;
 
-    arena_job_init(&a, arena, WORK_TO_USE_BYTE * (uint64_t)value.len);
+    arena_job_init(&a, outer->arena, WORK_TO_USE_BYTE * (uint64_t)value.len);
+    a.job.outline = outer->job.outline;
     a.job.spaced = value;
     holds = filter_holds(&a.job, f, value);
     return a.job.has_stopped ? IS_OPEN : holds ? HOLDS : FAILS;
@@ -239,7 +260,7 @@ static enum forms_outcome apply(struct arena_job *a, const struct parsed_forms *
         return apply_without_json(p, ret);
     }
     if (verdict == IS_OPEN && ret->state == TEXT_SPACED) {
-        verdict = spaced_test(a->arena, &p->filter, value);
+        verdict = spaced_test(a, &p->filter, value);
     }
     if (verdict == FAILS) {
         return FORMS_UNMATCHED;
@@ -287,10 +308,16 @@ static int may_escape(struct kvs_slice value, struct kvs_slice string)
 }
 
 /* Most values fail a filter that compares with a string, and do not have that anywhere. */
-static int lacks_required(const struct filter *f, struct kvs_slice value, enum text_state state)
+static int lacks_required(const struct parsed_forms *p, struct kvs_slice value,
+                          enum text_state state)
 {
+    const struct filter *f = &p->filter;
+
     if (f->required.ptr == NULL || state == TEXT_UNKNOWN || value.len > SEARCHED_SIZE_MAX) {
         return 0;
+    }
+    if (p->reads_names && p->outline.bytes.len > 0) {
+        return 0; /* following the names reads less */
     }
     return !text_contains(value, f->required) &&
            (state == TEXT_COMPACT || !may_escape(value, f->required));
@@ -304,10 +331,11 @@ enum forms_outcome forms_apply(struct kvs_arena *arena, struct parsed_forms *par
     struct arena_job a;
 
     *ret = (struct forms_result){.state = state, .cost = value.len};
-    if (lacks_required(&parsed->filter, value, state)) {
+    if (lacks_required(parsed, value, state)) {
         return FORMS_UNMATCHED;
     }
     arena_job_init(&a, arena, WORK_MAX);
+    a.job.outline = &parsed->outline;
     outcome = apply(&a, parsed, value, size_max, ret);
     ret->cost = cost_of(&a, value.len > ret->patched.len ? value.len : ret->patched.len);
     return outcome;

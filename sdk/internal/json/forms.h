@@ -5,9 +5,12 @@
 #define JSON_FORMS_H
 
 #include "kvs/support.h"
+#include "outline.h"
 
 #define FORM_SIZE_MAX   4096u /* of `where` and of `select` */
 #define FORMS_ROOM_SIZE 8192u /* as the first chunk of an arena, this is enough for most values */
+/* The same for a loop over many values. It also has room for the 20 KB that a pattern takes. */
+#define FORMS_LOOP_ROOM_SIZE (32u << 10)
 
 enum patch_format { PATCH_MERGE, PATCH_OPERATIONS }; /* RFC 7396 and RFC 6902 */
 
@@ -57,6 +60,8 @@ enum forms_outcome forms_parse(struct kvs_arena *arena, const struct forms *form
                                struct parsed_forms **ret_parsed, struct forms_result *ret);
 /* Checks a value that is about to be stored. Any result but TEXT_UNKNOWN means that it is JSON. */
 enum text_state forms_examine(const struct kvs_host *host, struct kvs_slice value);
+/* The caller of forms_apply may put the outline of the value there. */
+struct outline *forms_outline(struct parsed_forms *parsed);
 /* Tests the filter, applies the patch, and selects from the result. value.ptr is NULL for a value
  * that counts as not JSON. `state` is TEXT_UNKNOWN, or what an earlier call has found for the same
  * value. The arena may be freed after each value. */

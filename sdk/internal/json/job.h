@@ -34,6 +34,7 @@
  * documents may be deeper, and only the owner limits their size and the memory. */
 enum dialect { REDIS, VALKEY, STRICT, PLAIN };
 
+struct outline;
 struct pattern;
 
 struct job {
@@ -55,6 +56,7 @@ struct job {
      * filter may be tested on it: names and indexes are followed in place, and only the values that
      * they lead to are made compact. */
     struct kvs_slice spaced;
+    struct outline *outline; /* of the document; or NULL */
     /* Large arrays and objects that the parser has seen, so that cursors need not scan them. */
     struct kvs_slice spans[SPAN_COUNT];
 };

@@ -39,6 +39,20 @@ static inline int step_is(const struct step *s, enum step_kind kind)
     return s != NULL && s->kind == kind && !s->is_listed;
 }
 
+/* Whether there are steps, and all are single names. */
+static inline int steps_are_names(const struct step *first)
+{
+    const struct step *s = first;
+
+    while (step_is(s, STEP_NAME)) {
+        s = s->next;
+    }
+    return s == NULL && first != NULL;
+}
+
+/* Follows such steps. Returns the value, which is trimmed, or ABSENT. */
+struct kvs_slice names_follow(struct job *j, const struct step *s, struct kvs_slice value);
+
 struct operand {
     enum {
         OPERAND_LITERAL,

@@ -7,6 +7,7 @@
 #include <assert.h>
 
 #include "marks.h"
+#include "outline.h"
 #include "text.h"
 
 struct scan {
@@ -147,21 +148,65 @@ int element_seek(struct job *j, struct kvs_slice array, int64_t index, struct kv
     return 0;
 }
 
+/* Whether the member at p has this name. */
+static inline int member_take(const char *p, const char *end, struct kvs_slice name,
+                              struct kvs_slice *ret)
+{
+    size_t last = name.len - 2; /* similar names most often differ there */
+
+    if ((size_t)(end - p) <= name.len || p[last] != name.ptr[last] ||
+        memcmp(p, name.ptr, name.len) != 0) {
+        return 0;
+    }
+    p = blanks_skip(p + name.len);
+    assert(*p == ':');
+    *ret = between(blanks_skip(p + 1), end);
+    return 1;
+}
+
+/* Looks only at the members whose numbers are in `among`. */
+static int outline_seek(struct outline *o, const char *end, uint64_t among, struct kvs_slice name,
+                        struct kvs_slice *ret)
+{
+    struct kvs_slice rest = o->bytes;
+    const char *p = o->object;
+
+    for (uint64_t bit = 1; bit != 0 && bit <= among && outline_next(&rest, &p); bit <<= 1) {
+        if ((among & bit) != 0 && member_take(blanks_skip(p), end, name, ret)) {
+            o->read |= bit;
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static int outlined_seek(struct job *j, const char *end, struct kvs_slice name,
+                         struct kvs_slice *ret)
+{
+    struct outline *o = j->outline;
+
+    if (outline_seek(o, end, o->read, name, ret) || outline_seek(o, end, ~o->read, name, ret)) {
+        return job_work(j, name.len + o->bytes.len);
+    }
+    o->read = ALL_MEMBERS;
+    job_work(j, o->bytes.len);
+    return 0;
+}
+
 int member_seek(struct job *j, struct kvs_slice *object, struct kvs_slice name,
                 struct kvs_slice *ret)
 {
-    struct scan s = scan_of(*object);
-    size_t last = name.len - 2; /* similar names most often differ there */
+    struct scan s;
 
     assert(type_of(*object) == TYPE_OBJECT);
     assert(name.len >= 2);
     assert(type_of(name) == TYPE_STRING);
+    if (j->outline != NULL && j->outline->object == object->ptr && j->outline->bytes.len > 0) {
+        return outlined_seek(j, end_of(*object), name, ret);
+    }
+    s = scan_of(*object);
     for (const char *p = blanks_skip(s.next); p != NULL; p = child_next(j, &s)) {
-        if ((size_t)(s.end - p) > name.len && p[last] == name.ptr[last] &&
-            memcmp(p, name.ptr, name.len) == 0) {
-            p = blanks_skip(p + name.len);
-            assert(*p == ':');
-            *ret = between(blanks_skip(p + 1), s.end);
+        if (member_take(p, s.end, name, ret)) {
             return job_work(j, name.len);
         }
     }

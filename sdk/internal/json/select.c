@@ -120,22 +120,24 @@ static struct kvs_slice function_call(struct walk *w, struct operand *o, struct 
                                                               "%" PRId64, number));
 }
 
-/* Most operands have only names, which need none of the bookkeeping of a walk. */
-static void operand_walk(struct walk *w, const struct step *first, struct kvs_slice value)
+struct kvs_slice names_follow(struct job *j, const struct step *s, struct kvs_slice value)
 {
-    const struct step *s = first;
-
-    for (; w->job->dialect == STRICT && step_is(s, STEP_NAME); s = s->next) {
+    for (; s != NULL; s = s->next) {
         struct kvs_slice object = value;
 
-        if (type_of(object) != TYPE_OBJECT || !member_seek(w->job, &object, s->name, &value)) {
-            return;
+        if (type_of(object) != TYPE_OBJECT || !member_seek(j, &object, s->name, &value)) {
+            return ABSENT;
         }
     }
-    if (!takes_loose(s)) {
-        value = value_compact(w->job, s != first ? value_trim(w->job, value) : value);
+    return value_trim(j, value);
+}
+
+static void operand_walk(struct walk *w, const struct step *first, struct kvs_slice value)
+{
+    if (!takes_loose(first)) {
+        value = value_compact(w->job, value);
     }
-    walk_on(w, s, (struct match){.value = value});
+    walk_on(w, first, (struct match){.value = value});
 }
 
 /* Returns its values. A path from the root is followed only once in a document. */
@@ -161,6 +163,22 @@ static const struct list *operand_find(struct walk *w, struct operand *o, struct
         o->found.size = 0;
     }
     return &o->found;
+}
+
+/* The first value of an operand, or ABSENT. Most operands are literals or have only names, which
+ * need none of the bookkeeping of a walk. */
+static struct kvs_slice operand_value(struct walk *w, struct operand *o, struct kvs_slice current)
+{
+    struct kvs_slice value;
+
+    if (o->kind == OPERAND_LITERAL) {
+        return o->literal;
+    }
+    if (o->kind != OPERAND_CURRENT || w->job->dialect != STRICT || !steps_are_names(o->steps)) {
+        return found_single(operand_find(w, o, current));
+    }
+    value = names_follow(w->job, o->steps, current);
+    return value.ptr == NULL ? ABSENT : value_compact(w->job, value);
 }
 
 static int comparison_holds(struct job *j, struct kvs_slice a, uint32_t orders, struct kvs_slice b)
@@ -211,34 +229,43 @@ static int has_type(struct job *j, struct kvs_slice value, enum type type)
     return type_of(value) == TYPE_NUMBER && job_work(j, value.len) && decimal_is_whole(value);
 }
 
-static int operands_test(struct walk *w, struct condition *c, struct kvs_slice current)
+/* In the dialects of Redis, it holds if it does for any two of their values. */
+static int any_comparison_holds(struct walk *w, struct condition *c, struct kvs_slice current)
 {
     /* In Redis, != also holds for a value that is missing or has another type. */
     int negates = w->job->dialect == REDIS && c->orders == (LESS | GREATER);
     uint32_t orders = negates ? EQUAL : c->orders;
-    const struct list *left = operand_find(w, &c->left, current), *right;
+    const struct list *left = operand_find(w, &c->left, current);
+    const struct list *right = operand_find(w, &c->right, current);
     int holds = 0;
 
-    if (c->kind == CONDITION_EXISTS) {
-        return found_count(left) > 0;
-    }
-    if (c->kind == CONDITION_MATCHES) {
-        return text_matches(w->job, c->pattern, found_single(left));
-    }
-    if (c->kind == CONDITION_IS) {
-        return has_type(w->job, found_single(left), c->type);
-    }
-    right = operand_find(w, &c->right, current);
-    if (w->job->dialect == STRICT) {
-        return job_work(w->job, 0) &&
-               strict_comparison_holds(w->job, found_single(left), c->orders, found_single(right));
-    }
     for (size_t a = 0; a < found_count(left) && !holds && job_work(w->job, 0); a++) {
         for (size_t b = 0; b < found_count(right) && !holds && job_work(w->job, 0); b++) {
             holds = comparison_holds(w->job, found_value(left, a), orders, found_value(right, b));
         }
     }
     return holds != negates;
+}
+
+static int operands_test(struct walk *w, struct condition *c, struct kvs_slice current)
+{
+    struct kvs_slice left, right;
+
+    if (c->kind == CONDITION_COMPARES && w->job->dialect != STRICT) {
+        return any_comparison_holds(w, c, current);
+    }
+    left = operand_value(w, &c->left, current);
+    if (c->kind == CONDITION_EXISTS) {
+        return left.ptr != NULL;
+    }
+    if (c->kind == CONDITION_MATCHES) {
+        return text_matches(w->job, c->pattern, left);
+    }
+    if (c->kind == CONDITION_IS) {
+        return has_type(w->job, left, c->type);
+    }
+    right = operand_value(w, &c->right, current);
+    return job_work(w->job, 0) && strict_comparison_holds(w->job, left, c->orders, right);
 }
 
 /* Returns the place of the first alternative that holds, or 0. */

@@ -4,19 +4,15 @@
 #include "stats.h"
 
 #include "arena_job.h"
+#include "figures.h"
+#include "kvs/binary.h"
 #include "path.h"
 
-#define PATHS_MAX 4u
-
-struct figures {
-    uint64_t count;
-    struct list min, max;
-    size_t sum_len;
-    char sum[DECIMAL_SIZE];
-};
+#define PATHS_MAX   4u
+#define GROUPS_ROOM 16u /* at first */
 
 struct group {
-    struct list by; /* the values, with commas between them */
+    struct kvs_slice by; /* the values, with commas between them */
     uint64_t count;
     struct figures figures[];
 };
@@ -29,9 +25,10 @@ struct paths {
 struct stats {
     struct arena_job a;
     struct paths of, group_by;
-    struct map groups;   /* by the normal forms of their values; each value is a struct group */
-    struct list name;    /* room for such a name */
-    uint64_t size_bytes; /* of what it has allocated since stats_begin */
+    struct map groups;    /* by the normal forms of their values; each value is a struct group */
+    uint32_t room;        /* of that map */
+    struct list name, by; /* of the group that is being looked for */
+    uint64_t size_bytes;  /* of what it has allocated since stats_begin */
 };
 
 static void paths_take(struct job *j, struct kvs_slice text, const char *what, struct paths *ret)
@@ -73,7 +70,8 @@ int stats_begin(struct stats *s, struct kvs_arena *arena)
 {
     s->a.arena = arena;
     s->a.job.alloc = counted_alloc;
-    return map_make(&s->a.job, &s->groups, s->group_by.count > 0 ? STATS_GROUPS_MAX : 1);
+    s->room = GROUPS_ROOM;
+    return map_make(&s->a.job, &s->groups, s->room);
 }
 
 uint64_t stats_size_bytes(const struct stats *s)
@@ -86,14 +84,8 @@ uint64_t stats_size_bytes(const struct stats *s)
 /* A missing value counts as null. */
 static struct kvs_slice path_follow(struct job *j, const struct step *step, struct kvs_slice value)
 {
-    for (; step != NULL && value.len > 0; step = step->next) {
-        struct kvs_slice object = value;
-
-        if (type_of(object) != TYPE_OBJECT || !member_seek(j, &object, step->name, &value)) {
-            value = ABSENT;
-        }
-    }
-    return value.len > 0 ? value_trim(j, value) : LITERAL("null");
+    value = value.len > 0 ? names_follow(j, step, value) : ABSENT;
+    return value.len > 0 ? value : LITERAL("null");
 }
 
 static void type_refuse(struct job *j, const struct step *step, const char *reason)
@@ -108,19 +100,46 @@ static void type_refuse(struct job *j, const struct step *step, const char *reas
                 (int)path.size, list_text(&path).ptr, reason);
 }
 
-static struct group *group_new(struct stats *s, struct member *place,
-                               const struct kvs_slice *values)
+static struct group *group_at(const struct member *place)
 {
-    struct job *j = &s->a.job;
-    struct group *g = job_alloc_zeroed(j, sizeof *g + s->of.count * sizeof g->figures[0]);
+    return (struct group *)(uintptr_t)place->value.ptr;
+}
 
-    place->value = kvs_slice(g, 0);
-    s->name = (struct list){0}; /* the map keeps its memory */
-    for (uint32_t i = 0; g != NULL && i < s->group_by.count; i++) {
-        member_begin(j, &g->by, ABSENT);
-        list_append(j, &g->by, values[i]);
+static int groups_grow(struct stats *s)
+{
+    const struct map former = s->groups;
+    struct job *j = &s->a.job;
+
+    s->room *= 4;
+    if (!map_make(j, &s->groups, s->room)) {
+        return 0;
     }
-    return g;
+    for (uint32_t i = 0; i < former.count; i++) {
+        struct member *place = map_at(j, &s->groups, former.members[i].name);
+
+        if (place == NULL) {
+            return 0;
+        }
+        place->value = former.members[i].value;
+    }
+    return 1;
+}
+
+/* Gives a new place in the map its group, and a copy of its name. */
+static struct group *group_new(struct stats *s, struct member *place, struct kvs_slice by)
+{
+    size_t size = sizeof(struct group) + s->of.count * sizeof(struct figures);
+    struct group *g = job_alloc(&s->a.job, size + place->name.len + by.len);
+    char *texts;
+
+    if (g == NULL) {
+        return NULL;
+    }
+    texts = (char *)memset(g, 0, size) + size;
+    place->name.ptr = memcpy(texts, place->name.ptr, place->name.len);
+    place->value = kvs_slice(g, 0);
+    g->by = kvs_slice(memcpy(texts + place->name.len, by.ptr, by.len), by.len);
+    return s->groups.count < s->room || groups_grow(s) ? g : NULL;
 }
 
 static struct group *group_find(struct stats *s, struct kvs_slice value)
@@ -141,39 +160,25 @@ static struct group *group_find(struct stats *s, struct kvs_slice value)
         list_append(j, &s->name, LITERAL(","));
     }
     place = map_at(j, &s->groups, list_text(&s->name));
-    if (place == NULL) {
-        return NULL;
+    if (place == NULL || place->value.ptr != NULL) {
+        return place == NULL ? NULL : group_at(place);
     }
-    return place->value.ptr != NULL ? (struct group *)(uintptr_t)place->value.ptr
-                                    : group_new(s, place, values);
-}
-
-static void bound_offer(struct job *j, struct list *bound, struct kvs_slice number,
-                        enum order order)
-{
-    if (bound->size == 0 || scalars_compare(j, number, list_text(bound)) == order) {
-        bound->size = 0;
-        list_append(j, bound, number);
+    s->by.size = 0;
+    for (uint32_t i = 0; i < s->group_by.count; i++) {
+        member_begin(j, &s->by, ABSENT);
+        list_append(j, &s->by, values[i]);
     }
+    return group_new(s, place, list_text(&s->by));
 }
 
-static void figures_add(struct job *j, struct figures *f, struct kvs_slice number)
+int stats_add(struct stats *s, struct kvs_slice value, struct outline *outline,
+              const char **ret_detail)
 {
-    char sum[DECIMAL_SIZE];
-
-    f->sum_len =
-        decimals_add(j, f->count == 0 ? LITERAL("0") : kvs_slice(f->sum, f->sum_len), number, sum);
-    memcpy(f->sum, sum, f->sum_len);
-    f->count++;
-    bound_offer(j, &f->min, number, LESS);
-    bound_offer(j, &f->max, number, GREATER);
-}
-
-int stats_add(struct stats *s, struct kvs_slice value, const char **ret_detail)
-{
-    struct group *g = group_find(s, value);
     struct job *j = &s->a.job;
+    struct group *g;
 
+    j->outline = outline;
+    g = group_find(s, value);
     for (uint32_t i = 0; g != NULL && i < s->of.count && !j->has_stopped; i++) {
         struct kvs_slice number = path_follow(j, s->of.all[i], value);
 
@@ -189,9 +194,47 @@ int stats_add(struct stats *s, struct kvs_slice value, const char **ret_detail)
     return is_running(s, ret_detail);
 }
 
-int stats_is_full(const struct stats *s)
+uint32_t stats_group_count(const struct stats *s)
 {
-    return s->groups.count == STATS_GROUPS_MAX;
+    return s->groups.count;
+}
+
+static void figures_unpack(struct job *j, struct figures *f, struct kvs_reader *in)
+{
+    uint64_t count = kvs_read_varint(in);
+    struct kvs_slice sum, min;
+
+    if (count > 0) {
+        sum = kvs_read_sized(in);
+        min = kvs_read_sized(in);
+        figures_merge(j, f, count, sum, min, kvs_read_sized(in));
+    }
+}
+
+int stats_merge(struct stats *s, struct kvs_slice packed)
+{
+    struct kvs_reader in = kvs_read_begin(packed);
+    struct job *j = &s->a.job;
+
+    while (in.rest.len > 0 && !in.failed) {
+        struct kvs_slice name = kvs_read_sized(&in);
+        struct kvs_slice by = kvs_read_sized(&in);
+        struct member *place = in.failed ? NULL : map_at(j, &s->groups, name);
+        struct group *g;
+
+        if (place == NULL) {
+            return 0;
+        }
+        g = place->value.ptr != NULL ? group_at(place) : group_new(s, place, by);
+        if (g == NULL) {
+            return 0;
+        }
+        g->count += kvs_read_varint(&in);
+        for (uint32_t i = 0; i < s->of.count; i++) {
+            figures_unpack(j, &g->figures[i], &in);
+        }
+    }
+    return !in.failed && !j->has_stopped;
 }
 
 /* ---- writing --------------------------------------------------------------------------------- */
@@ -202,34 +245,66 @@ static void text_put(struct kvs_buf *b, const char *before, struct kvs_slice tex
     kvs_buf_append(b, text.ptr, text.len);
 }
 
-static void figures_put(const struct figures *f, struct kvs_buf *b)
+static void figures_put(struct job *j, const struct figures *f, struct kvs_buf *b)
 {
+    struct figure_texts texts;
+
+    figures_print(j, f, &texts);
     kvs_json_comma(b);
     kvs_buf_append_str(b, "{\"count\":");
     kvs_json_u64(b, f->count);
-    text_put(b, ",\"sum\":", f->count == 0 ? LITERAL("0") : kvs_slice(f->sum, f->sum_len));
+    text_put(b, ",\"sum\":", texts.sum);
     if (f->count > 0) {
-        text_put(b, ",\"min\":", list_text(&f->min));
-        text_put(b, ",\"max\":", list_text(&f->max));
+        text_put(b, ",\"min\":", texts.min);
+        text_put(b, ",\"max\":", texts.max);
     }
     kvs_buf_append_str(b, "}");
 }
 
-void stats_put(const struct stats *s, struct kvs_buf *b)
+void stats_put(struct stats *s, struct kvs_buf *b)
 {
     kvs_buf_append_str(b, "[");
     for (uint32_t i = 0; i < s->groups.count; i++) {
-        const struct group *g = (const void *)s->groups.members[i].value.ptr;
+        const struct group *g = group_at(&s->groups.members[i]);
 
         kvs_json_comma(b);
-        text_put(b, "{\"by\":[", list_text(&g->by));
+        text_put(b, "{\"by\":[", g->by);
         kvs_buf_append_str(b, "],\"count\":");
         kvs_json_u64(b, g->count);
         kvs_buf_append_str(b, ",\"stats\":[");
         for (uint32_t k = 0; k < s->of.count; k++) {
-            figures_put(&g->figures[k], b);
+            figures_put(&s->a.job, &g->figures[k], b);
         }
         kvs_buf_append_str(b, "]}");
     }
     kvs_buf_append_str(b, "]");
+    b->failed |= s->a.job.has_stopped != 0;
+}
+
+static void figures_pack(struct job *j, const struct figures *f, struct kvs_buf *b)
+{
+    struct figure_texts texts;
+
+    kvs_buf_varint(b, f->count);
+    if (f->count > 0) {
+        figures_print(j, f, &texts);
+        kvs_buf_sized(b, texts.sum);
+        kvs_buf_sized(b, texts.min);
+        kvs_buf_sized(b, texts.max);
+    }
+}
+
+void stats_pack(struct stats *s, struct kvs_buf *b)
+{
+    for (uint32_t i = 0; i < s->groups.count; i++) {
+        const struct group *g = group_at(&s->groups.members[i]);
+
+        kvs_buf_sized(b, s->groups.members[i].name);
+        kvs_buf_sized(b, g->by);
+        kvs_buf_varint(b, g->count);
+        for (uint32_t k = 0; k < s->of.count; k++) {
+            figures_pack(&s->a.job, &g->figures[k], b);
+        }
+    }
+    b->failed |= s->a.job.has_stopped != 0;
 }

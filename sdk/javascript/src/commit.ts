@@ -200,6 +200,8 @@ interface SendOptions {
   reserves?: boolean;
   /** Asks where in their logs the results stand. */
   positions?: 'items' | 'logs';
+  /** It commits a function, which needs no results. */
+  isFinal?: boolean;
   /** In ms. */
   timeout?: number;
   /** The signal of the call does not end it. */
@@ -231,7 +233,7 @@ export class Sender {
 
   /** Sends a transaction to the leader of its first item. */
   async send(steps: Step[], options: SendOptions = {}): Promise<Results> {
-    const { key, reservation, reserves, positions } = options;
+    const { key, reservation, reserves, positions, isFinal } = options;
     const { timeout = this.timeout } = options;
     const scope = options.isShielded ? this.session.scope : this.scope;
     const reserve = reserves ? durationOf(RESERVE_MS) : undefined;
@@ -243,6 +245,7 @@ export class Sender {
       write || reservation ? query({ acks, reservation, reserve }) : '/read';
     const headers: Header[] = [['Content-Type', 'application/x-ndjson']];
     if (positions) headers.push(['KVS-Positions', positions]);
+    if (isFinal) headers.push(['KVS-Versions', 'optional']);
     // A function waits when it reserves, not when it commits.
     if (write && reservation) headers.push(['KVS-If-Busy', 'fail']);
     const request = new Request('POST', `/v1/transactions${rest}`, {
@@ -254,7 +257,7 @@ export class Sender {
       onlyReads: !write,
       keyed: Boolean(write),
       key: write && key,
-      parse: (reply) => readResults(steps, reply),
+      parse: (reply) => readResults(steps, reply, isFinal),
       hasSlot: this.hasSlot,
       // If the client gave up first, its turn would be wasted.
       queuesFor: reserves ? HELD_MS_MAX : 0,
@@ -279,9 +282,9 @@ export function reword(error: Error, message: string): void {
   error.message = message;
 }
 
-function readResults(steps: Step[], reply: Reply): void {
+function readResults(steps: Step[], reply: Reply, isFinal?: boolean): void {
   const rows = parseResults(reply, steps.length);
-  const results = steps.map((step, index) => {
+  const results = (isFinal ? [] : steps).map((step, index) => {
     const line = rows[index];
     if (line.groups) {
       // Sums keep their digits.

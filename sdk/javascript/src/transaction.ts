@@ -477,7 +477,7 @@ class Run {
     const reservation = checks.length > 0 ? this.reservation : undefined;
     if (!reservation) await this.release();
     try {
-      await this.sender.send(steps, { reservation });
+      await this.sender.send(steps, { reservation, isFinal: true });
     } catch (e) {
       if (!(e instanceof KvsError)) throw e;
       if (e.outcome !== 'applied') return this.judge(e, checks);

@@ -265,6 +265,7 @@ class Commit:
     reserves   its items stay reserved
     has_slot   it belongs to a function, whose slot covers it
     positions  "items" or "logs": asks where in their logs the results stand
+    is_final   it commits a function, which needs no results
     rows       of the response
     """
 
@@ -276,6 +277,7 @@ class Commit:
     reserves: bool = False
     has_slot: bool = False
     positions: Optional[str] = None
+    is_final: bool = False
     rows: Sequence[Row] = ()
 
     async def read(self) -> List[Optional[Item[Any]]]:
@@ -325,6 +327,7 @@ class Commit:
             parse=self._parse,
         )
         request.add_header("KVS-Positions", self.positions)
+        request.add_header("KVS-Versions", "optional" if self.is_final else None)
         if write and self.reservation:  # a function waits when it reserves, not here
             request.add_header("KVS-If-Busy", "fail")
         request.table = first.table.name
@@ -338,6 +341,9 @@ class Commit:
 
     def _parse(self, reply: Reply) -> None:
         self.rows = parse_results(reply, len(self.steps))
+        if self.is_final:
+            reply.value = []
+            return
         for at, row in enumerate(self.rows):
             if "groups" in row:  # sums keep their digits
                 row.update(exact_json(reply.body.splitlines()[at]))

@@ -218,7 +218,7 @@ class Run:
     async def _commit(self) -> None:
         """Commits, or sets `has_conflict`, or raises the error that ends the call."""
         checks = self._checks(self._used)
-        commit = self._request(checks + self.writes)
+        commit = self._request(checks + self.writes, is_final=True)
         if checks:
             commit.reservation = self._reservation
         else:  # under a reservation, a collision would fail the function's own check

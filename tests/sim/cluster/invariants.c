@@ -270,6 +270,41 @@ static void check_leases(const struct node *n, const struct log *log, const stru
     }
 }
 
+/* R26: whether this follower would answer a page. */
+static int borrows(const struct node *n, const struct part *part)
+{
+    const struct map *m = part->svc->loops[part->loop].map;
+
+    for (uint32_t i = 0; i < m->table_count; i++) {
+        const struct table *t = m->tables[i];
+
+        if (t->id == part->stream >> 32) {
+            return !partition_is_frozen(part->partition) &&
+                   part_has_loan(part, m, &t->placements[part->number],
+                                 node_clock(n, n->world->now));
+        }
+    }
+    return 0;
+}
+
+/* R26: a follower with a loan has all that is committed. */
+static void check_loans(const struct node *n, const struct log *log, uint64_t committed)
+{
+    const struct world *w = n->world;
+
+    for (uint32_t i = 0; i < w->node_count; i++) {
+        const struct part *part = replica_on(&w->nodes[i], log->stream);
+
+        if (part != NULL && partition_durable(part->partition) < committed &&
+            borrows(&w->nodes[i], part)) {
+            world_fail(w,
+                       "partition %" PRIx64 ": %s commits records that %s lacks, which still "
+                       "answers pages",
+                       log->stream, n->id, w->nodes[i].id);
+        }
+    }
+}
+
 /* S4: a table and its successor never both serve. */
 static void check_parent_leases(const struct node *n, const struct part *part)
 {
@@ -277,6 +312,7 @@ static void check_parent_leases(const struct node *n, const struct part *part)
 
     for (uint32_t i = 0; id != 0 && i < count; i++) {
         check_leases(n, log_of(n->world->watch, kvs_stream(id, i)), part);
+        check_loans(n, log_of(n->world->watch, kvs_stream(id, i)), UINT64_MAX);
     }
 }
 
@@ -374,6 +410,7 @@ static void look(const struct node *n, const struct part *part)
     }
     if (leads && hw > seen->hw && hw > partition_epoch_start(part->partition)) {
         check_leases(n, log, part);
+        check_loans(n, log, hw);
         check_parent_leases(n, part);
     }
     shares_copied(n, part);

@@ -43,6 +43,7 @@ struct order {
     uint32_t is_function;        /* it reads, and then the client writes what it has computed */
     uint32_t goes_on;            /* it reads, and then the client reads ops[count] */
     const struct order *earlier; /* of that further read; or NULL */
+    uint32_t needs_no_versions;  /* T5 */
     uint32_t is_done;
     uint64_t begun;
     char key[16], account_key[8], reservation[16], body[BODY_SIZE];
@@ -171,6 +172,10 @@ static void commit_send(struct order *o)
     struct world *w = o->all->world;
 
     param_add(o, "Idempotency-Key", o->key);
+    o->needs_no_versions = world_random(w, 2) == 0;
+    if (o->needs_no_versions) {
+        param_add(o, "KVS-Versions", "optional");
+    }
     body_print(o);
     send(o);
     if (world_random(w, 8) == 0) {
@@ -330,11 +335,28 @@ static void success_take(struct order *o, struct kvs_slice reply)
     }
 }
 
+static void versions_remove(json_t *results)
+{
+    json_t *result;
+    size_t i;
+
+    json_array_foreach(results, i, result)
+    {
+        (void)json_object_del(result, "version");
+        (void)json_object_del(json_object_get(result, "item"), "version");
+    }
+}
+
 static void repetition_judge(const struct order *o, const struct exchange *x)
 {
     json_t *again = json_loadb(x->reply.ptr, x->reply.len, 0, NULL);
-    int is_same = o->response == NULL ? x->status == 412 : json_equal(again, o->response);
+    int is_same;
 
+    if (o->needs_no_versions) {
+        versions_remove(again);
+        versions_remove(o->response);
+    }
+    is_same = o->response == NULL ? x->status == 412 : json_equal(again, o->response);
     if (!is_same && !x->world->has_forked) {
         world_fail(x->world, "%s gets another response than before: %.*s", o->key,
                    (int)x->reply.len, x->reply.ptr);

@@ -262,6 +262,7 @@ struct item_view { /* an item that was read; valid until control returns to the 
     uint64_t expires_at_ms; /* 0: never */
     const void *item;
     const struct item_index *indexes; /* the keys of a copied item, whose `item` is NULL */
+    struct kvs_slice outline;         /* of the value, unless `item` is NULL */
 };
 
 /* Whether the item is the head of a Redis string in pieces. */
@@ -394,6 +395,7 @@ struct write_batch {
     /* It is atomic by the rules of a transaction: a missing item fails every condition but
      * if_absent, and a get or delete of it without a condition fails nothing. */
     uint32_t is_transaction;
+    uint32_t may_ride;  /* no client waits for the open batch; see log/seal.h */
     uint32_t failed_at; /* out, after STEP_FAILED: the index of the operation */
     /* After TURN_MISSED: hold_wait.horizon, and the `detail` for WRITE_HELD. */
     uint64_t horizon;
@@ -611,7 +613,8 @@ struct partition_cursor {
     struct kvs_index_cursor at;
     /* These run before `at`, and fetch entries and so many bytes of their items into the cache. */
     struct kvs_index_cursor next_entries, next_items;
-    uint32_t fetched_size;
+    uint32_t fetched_size;           /* 0: they do not */
+    const uint64_t *fetched_members; /* see cursor_range */
     enum cursor_source source;
     struct kvs_slice owner;
     uint32_t tag; /* of the owner */
@@ -621,6 +624,10 @@ struct partition_cursor {
     /* It rests at an item that may or may not exist (partition_undecided). A page must not pass
      * it. */
     uint32_t undecided;
+    uint32_t is_unsettled; /* see partition_peek_range */
+    /* R26: it has passed or reached an item that is being changed, or has expired. Only the leader
+     * knows what a strong read shows of that. */
+    uint32_t has_met_change;
     uint64_t now_ms;
     struct kvs_slice begin, end; /* the bounds of its cursor_range in the order of the walk */
     struct item_view item;       /* the current item, if valid */
@@ -651,6 +658,7 @@ struct cursor_range {
      * the last. */
     uint32_t is_reversed;
     uint32_t reads_values, is_short; /* hints: it fetches values ahead, or nothing */
+    const uint64_t *members; /* it fetches only these of each value (json/outline.h); or NULL */
     enum cursor_source source;
     struct kvs_slice owner; /* the partition key, unless the source is SOURCE_INDEX */
 };
@@ -658,6 +666,15 @@ struct cursor_range {
 void partition_seek_range(struct partition *p, const struct cursor_range *range, uint32_t read,
                           uint64_t now_ms, struct partition_cursor *ret_c);
 void partition_next(struct partition_cursor *c);
+/* Like partition_seek_range, but it reads no item yet. While the cursor is valid and unsettled, it
+ * has only a position, before which it will find nothing. partition_seek_on does the rest. */
+void partition_peek_range(struct partition *p, const struct cursor_range *range, uint32_t read,
+                          uint64_t now_ms, struct partition_cursor *ret_c);
+void partition_seek_on(struct partition_cursor *c);
+/* If the range has more than `count` entries, visible or not, returns the position with which so
+ * many end. Otherwise its ptr is NULL. */
+struct kvs_slice partition_cut(struct partition *p, const struct cursor_range *range,
+                               uint32_t count);
 
 /* A count that needs no visit of each item. */
 struct range_count {
@@ -714,6 +731,8 @@ static inline int partition_watches(const struct partition_watch *w)
 {
     return w->partition != NULL;
 }
+/* Whether it has watches, or got one a moment ago, whose owner will soon wait again. */
+int partition_is_watched(const struct partition *p);
 /* Removes a watch, so that woken() is no longer called. Does nothing if it is not set. */
 void partition_unwatch(struct partition_watch *w);
 /* Fires all watches, and ends all waits for holds. */

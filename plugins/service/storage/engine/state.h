@@ -87,6 +87,7 @@ struct watches {
         uint32_t count; /* of its watches */
     } shapes[SHAPE_COUNT_MAX];
     uint32_t shape_count;
+    uint64_t added_ns; /* of the newest watch */
 };
 
 /* The requests that wait for their turn (procedures/turns.c). */

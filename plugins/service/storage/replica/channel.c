@@ -24,8 +24,9 @@ struct flight {
     struct kvs_call call; /* must be first */
     struct fetch_call *calls;
     struct kvs_buf body;
-    uint64_t loops; /* a bit for the loop of each call */
-    size_t size;    /* of their positions */
+    uint64_t loops;  /* a bit for the loop of each call */
+    size_t size;     /* of their positions */
+    uint32_t wishes; /* of any of them */
 };
 
 struct pass {
@@ -96,13 +97,15 @@ static int reply_divide(const struct storage *s, struct kvs_slice reply,
 static int reply_copy(const struct flight *f, const struct loop *l)
 {
     struct fetch_call *of[STORAGE_LOOP_MAX] = {0};
+    struct kvs_reader in = kvs_read_begin(f->call.reply);
+    uint32_t head = kvs_read_u32(&in);
     int divides = 0;
 
     for (struct fetch_call *c = f->calls; c != NULL; c = c->next) {
         if (c->loop != l->index && f->call.status != 200) {
             kvs_buf_append(&c->copy, f->call.reply.ptr, f->call.reply.len);
         } else if (c->loop != l->index) {
-            kvs_buf_u32(&c->copy, FETCH_VERSION);
+            kvs_buf_u32(&c->copy, head);
             kvs_buf_u32(&c->copy, 0);
             of[c->loop] = c;
             divides = 1;
@@ -186,7 +189,7 @@ static void body_write(const struct storage *s, struct flight *f, uint32_t wait_
     kvs_write_u8(&w, (uint8_t)(1 + f->calls->shrink));
     kvs_write_u32(&w, (uint32_t)(f->size / FETCH_POSITION_SIZE));
     kvs_write_u64(&w, f->calls->node_epoch);
-    kvs_write_u32(&w, ((uint32_t)bytes & ~(FETCH_DISK_FULL | FETCH_IDLE)) |
+    kvs_write_u32(&w, ((uint32_t)bytes & ~FETCH_FLAGS) | f->wishes |
                           (f->calls->is_idle ? FETCH_IDLE : 0) |
                           (journal_is_full(s) ? FETCH_DISK_FULL : 0));
     kvs_write_u32(&w, wait_ms);
@@ -220,6 +223,7 @@ static struct fetch_call *flight_send(struct storage *s, struct fetch_call *c)
         if (list == &f->calls) {
             f->loops |= UINT64_C(1) << c->loop;
             f->size += c->positions.len;
+            f->wishes |= c->wishes;
             f->call.timeout_ms = timing_at_least(f->call.timeout_ms, c->timeout_ms);
             wait_ms = (uint32_t)timing_at_most(wait_ms, c->wait_ms);
             atomic_store_explicit(&c->is_sent, 1, memory_order_relaxed);

@@ -20,6 +20,7 @@ struct fetch_call {
     void (*done)(struct fetch_call *call);
     uint64_t leader;  /* its node_mark; inverted with is_idle, which is a channel of its own */
     uint32_t is_idle; /* see FETCH_IDLE */
+    uint32_t wishes;  /* FETCH_EAGER, FETCH_BORROWS */
     char endpoint[128];
     struct kvs_buf positions; /* without any, the call travels alone */
     uint64_t node_epoch;

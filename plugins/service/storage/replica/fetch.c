@@ -27,7 +27,8 @@
 #include "replica/replica.h"
 #include "replica/wire.h"
 
-/* How long a response waits if it would contain nothing but newer high watermarks. */
+/* How long a response waits if it would contain nothing but newer high watermarks, unless the
+ * follower is eager. */
 #define NEWS_MS     20u
 #define WAIT_MS_MAX 5000u
 #define BYTES_MAX   (32u << 20)
@@ -52,6 +53,7 @@ struct fetch_share {
     uint64_t given; /* bytes given so far, including reads in progress */
     uint32_t waits; /* used by the request's loop: visit this share next time */
     uint32_t hw_news;
+    uint64_t lent_until_ns; /* R26: for all its positions, at the last visit */
 };
 
 struct fetch {
@@ -59,7 +61,8 @@ struct fetch {
     struct kvs_request *req;
     char id[NODE_ID_SIZE];
     uint64_t node_epoch;
-    uint32_t max_bytes, wait_ms, count, is_full, is_idle;
+    uint64_t arrived_ns;
+    uint32_t max_bytes, wait_ms, count, is_full, is_idle, is_eager, borrows;
     int shrink;                 /* of the follower; see account_shrink */
     uint32_t share_bytes;       /* part of max_bytes for each loop */
     uint32_t phase, woken;      /* used by the request's loop */
@@ -219,9 +222,11 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
 {
     struct part *part = part_of(sh, at);
     struct fetch_entry e = {.stream = at->stream};
+    uint64_t lent_until_ns = sh->lent_until_ns;
     size_t where;
     int is_diverging;
 
+    sh->lent_until_ns = 0;
     if (is_ahead(part, at) && !sh->final) {
         sh->ahead = 1;
         return;
@@ -251,6 +256,9 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
                         partition_epoch_at(part->partition, at->offset - 1) <= at->last_epoch);
         lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset, sh->fetch->is_full);
     }
+    if (e.status == FETCH_OK && lent_until_ns != 0) {
+        sh->lent_until_ns = timing_at_most(lent_until_ns, lead_lend(part, sh->fetch->id));
+    }
     if (e.status == FETCH_OK && sh->fetch->shrink != SHRINK_NONE) {
         /* A request that has waited tells how things were before the last evictions. */
         lead_asked_to_shrink(part, at->offset, sh->final ? 0 : sh->fetch->shrink);
@@ -261,7 +269,7 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
         if (partition_sealed(part->partition) <= at->offset && e.hw <= at->hw) {
             return; /* nothing new */
         }
-        if (partition_sealed(part->partition) <= at->offset && !sh->final) {
+        if (partition_sealed(part->partition) <= at->offset && !sh->final && !sh->fetch->is_eager) {
             sh->hw_news = 1; /* newer high watermarks alone do not justify a response yet */
             return;
         }
@@ -361,6 +369,7 @@ static void share_look(struct fetch_share *sh)
     sh->each = sh->each < EACH_MIN && bytes > EACH_MIN ? EACH_MIN : sh->each;
     sh->each += sh->each == 0;
     sh->given = sh->ahead = 0;
+    sh->lent_until_ns = sh->fetch->borrows ? UINT64_MAX : 0;
     /* Count one more while this function runs, so that a read that completes immediately does not
      * end the visit. */
     sh->reads = 1;
@@ -386,19 +395,10 @@ static void on_visit(struct kvs_task *task)
     share_look(sh);
 }
 
-void fetch_progress(struct loop *l)
+static void wake(struct loop *l, struct fetch_share *sh)
 {
-    struct fetch_share *sh = l->fetches, *next;
-    uint32_t has_idle_news = l->has_idle_news;
-
-    l->has_idle_news = 0;
-    for (; sh != NULL; sh = next) {
-        next = sh->next;
-        if ((!sh->fetch->is_idle || has_idle_news) && news(sh, 1) > 0) {
-            unlist(l, sh);
-            run_there(sh->fetch->svc, sh->fetch->req->loop, &sh->woken, home_woken);
-        }
-    }
+    unlist(l, sh);
+    run_there(sh->fetch->svc, sh->fetch->req->loop, &sh->woken, home_woken);
 }
 
 static int has_newer_hw(const struct fetch_share *sh)
@@ -415,6 +415,23 @@ static int has_newer_hw(const struct fetch_share *sh)
     return 0;
 }
 
+void fetch_progress(struct loop *l)
+{
+    struct fetch_share *sh = l->fetches, *next;
+    uint32_t has_idle_news = l->has_idle_news;
+
+    l->has_idle_news = 0;
+    for (; sh != NULL; sh = next) {
+        next = sh->next;
+        if (sh->fetch->is_idle && !has_idle_news) {
+            continue;
+        }
+        if (news(sh, 1) > 0 || (sh->fetch->is_eager && has_newer_hw(sh))) {
+            wake(l, sh);
+        }
+    }
+}
+
 static void tell_hw(void *arg)
 {
     struct loop *l = arg;
@@ -426,18 +443,23 @@ static void tell_hw(void *arg)
     for (; sh != NULL; sh = next) {
         next = sh->next;
         if ((!sh->fetch->is_idle || has_idle_hw) && has_newer_hw(sh)) {
-            unlist(l, sh);
-            run_there(sh->fetch->svc, sh->fetch->req->loop, &sh->woken, home_woken);
+            wake(l, sh);
         }
     }
 }
 
-void fetch_hw_moved(const struct part *part)
+void fetch_hw_moved(struct part *part)
 {
     struct loop *l = &part->svc->loops[part->loop];
     const struct kvs_host *host = l->svc->host;
 
     l->has_idle_hw |= part->is_awaited;
+    /* At the end of the round, so that the response can have the next records, too. */
+    for (const struct fetch_share *sh = l->fetches; sh != NULL; sh = sh->next) {
+        if (sh->fetch->is_eager) {
+            part_progress(part);
+        }
+    }
     if (l->fetches != NULL && l->hw_timer == NULL) {
         l->hw_timer = host->timer_start(host->ctx, NEWS_MS, 0, tell_hw, l);
     }
@@ -447,14 +469,25 @@ void fetch_end(struct loop *l)
 {
     kvs_timer_end(l->svc->host, &l->hw_timer);
     while (l->fetches != NULL) {
-        struct fetch_share *sh = l->fetches;
-
-        unlist(l, sh);
-        run_there(sh->fetch->svc, sh->fetch->req->loop, &sh->woken, home_woken);
+        wake(l, l->fetches);
     }
 }
 
 /* ---- the loop of the request ----------------------------------------------------------------- */
+
+static uint16_t loan_ms(const struct fetch *f)
+{
+    uint64_t until_ns = f->count > 0 ? UINT64_MAX : 0;
+
+    for (uint32_t i = 0; i < f->svc->host->loop_count; i++) {
+        if (f->shares[i].count > 0) {
+            until_ns = timing_at_most(until_ns, f->shares[i].lent_until_ns);
+        }
+    }
+    return until_ns < f->arrived_ns
+               ? 0
+               : (uint16_t)timing_at_most((until_ns - f->arrived_ns) / 1000000u, UINT16_MAX);
+}
 
 static void answer(struct fetch *f)
 {
@@ -467,7 +500,7 @@ static void answer(struct fetch *f)
         entries += f->shares[i].entries;
     }
     kvs_buf_init(&b, host, &fetch_memory);
-    kvs_buf_u32(&b, FETCH_VERSION);
+    kvs_buf_u32(&b, fetch_answer_head(loan_ms(f)));
     kvs_buf_u32(&b, entries);
     for (uint32_t i = 0; i < host->loop_count; i++) {
         struct kvs_buf *out = &f->shares[i].out;
@@ -611,6 +644,8 @@ static int read_head(struct fetch *f, struct kvs_reader *in)
     f->max_bytes = kvs_read_u32(in);
     f->is_full = f->max_bytes & FETCH_DISK_FULL;
     f->is_idle = (f->max_bytes & FETCH_IDLE) != 0;
+    f->is_eager = (f->max_bytes & FETCH_EAGER) != 0;
+    f->borrows = (f->max_bytes & FETCH_BORROWS) != 0;
     f->wait_ms = kvs_read_u32(in);
     if (!in->failed && version != FETCH_VERSION) {
         return KVS_EFORMAT;
@@ -684,6 +719,7 @@ void replica_fetch(void *self, struct kvs_request *req)
     }
     f->svc = s;
     f->req = req;
+    f->arrived_ns = kvs_mono_ns(s->host);
     rc = read_head(f, &in);
     if (rc != 0) {
         peer_refuse(s, req, rc, "replica.fetch");

@@ -56,6 +56,7 @@ struct fetcher {
      * request included all. */
     uint32_t waiting;
     uint32_t upkeeps; /* since the last response */
+    uint16_t loan_ms; /* R26: in that response */
     char id[NODE_ID_SIZE];
 };
 
@@ -101,7 +102,8 @@ static int each_part(struct fetcher *f, int (*fn)(struct fetcher *f, struct part
 static int has_settled(const struct fetcher *f, const struct part *part, uint64_t now_ns)
 {
     return now_ns - part->news_ns > 2 * timing_fetch_wait_ms(timing_of(f)) * 1000000u &&
-           is_follower(part) && !part->stale && !part->adding && !partition_busy(part->partition);
+           now_ns >= part->wish_end_ns && is_follower(part) && !part->stale && !part->adding &&
+           !partition_busy(part->partition);
 }
 
 static void parts_take(struct fetcher *f)
@@ -194,6 +196,12 @@ static int put_position(struct fetcher *f, struct part *part)
         fetch_position_put(at, &p);
         f->call.positions.len += FETCH_POSITION_SIZE;
     }
+    if (p.hw < p.offset && partition_is_watched(part->partition)) {
+        f->call.wishes |= FETCH_EAGER;
+    }
+    if (f->asked_ns < part->wish_end_ns) {
+        f->call.wishes |= FETCH_BORROWS;
+    }
     f->durable_seen += p.offset;
     part->asked_ns = at != NULL ? f->asked_ns : 0;
     part->asked_epoch = part->leader_epoch;
@@ -248,6 +256,7 @@ static void call_prepare(struct fetcher *f)
 {
     endpoint_choose(f);
     kvs_buf_clear(&f->call.positions);
+    f->call.wishes = 0;
     f->asked_ns = kvs_mono_ns(f->svc->host);
 }
 
@@ -292,7 +301,9 @@ static void ask(struct fetcher *f)
         back_off_more(f); /* the last response could not be stored, so wait before trying again */
         return;
     }
-    wait_ms = (uint32_t)timing_fetch_wait_ms(timing_of(f));
+    wait_ms =
+        (uint32_t)((f->call.wishes & FETCH_BORROWS) != 0 ? timing_loan_wait_ms(timing_of(f))
+                                                         : timing_fetch_wait_ms(timing_of(f)));
     call(f, f->waiting > 0 && f->waiting < wait_ms ? f->waiting : wait_ms);
 }
 
@@ -394,13 +405,26 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     part->logged_rc = rc;
 }
 
+static int note_loan(struct fetcher *f, struct part *part)
+{
+    if (part->asked_ns == f->asked_ns) {
+        loan_take(part, f->loan_ms);
+    }
+    return 0;
+}
+
 /* Applies a response. Returns KVS_EPEER if it is malformed. */
 static int take_answer(struct fetcher *f, struct kvs_slice b)
 {
     struct kvs_reader in = kvs_read_begin(b);
+    uint32_t head = kvs_read_u32(&in);
 
-    if ((uint8_t)kvs_read_u32(&in) != FETCH_VERSION) {
+    if ((uint8_t)head != FETCH_VERSION) {
         return KVS_EPEER;
+    }
+    f->loan_ms = fetch_answer_loan_ms(head);
+    if (f->loan_ms != 0) {
+        (void)each_part(f, note_loan);
     }
     for (uint32_t n = kvs_read_u32(&in); n > 0; n--) {
         struct fetch_entry e;
@@ -597,6 +621,11 @@ void follow_progress(struct loop *l)
     for (struct fetcher *f = l->fetchers; f != NULL; f = f->next) {
         fetch_begin(f);
     }
+}
+
+void follow_wake(const struct part *part)
+{
+    parts_offer(fetcher_of(&part->svc->loops[part->loop], part->leader, 1));
 }
 
 void follow_upkeep(struct loop *l)

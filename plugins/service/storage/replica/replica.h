@@ -6,6 +6,7 @@
 #ifndef STORAGE_REPLICA_H
 #define STORAGE_REPLICA_H
 
+#include "kvs/levels.h"
 #include "replica/fate.h"
 #include "replica/split/split.h"
 #include "service.h"
@@ -23,7 +24,8 @@ struct replica {
     uint64_t caught_up_ns;
     /* Node epoch with which it was refused as a member of the ISR; 0: none. */
     uint64_t refused_epoch;
-    uint64_t refused_ns; /* when it was refused; it is proposed again after a while */
+    uint64_t lent_until_ns; /* R26: it may read until then, so it stays in the ISR */
+    uint64_t refused_ns;    /* when it was refused; it is proposed again after a while */
     /* R18 (waits.c): how long it last took to acknowledge a response, when that was, and by how
      * much its slow times outweigh the others. */
     uint64_t wait_us, waited_ns, slow_ns;
@@ -142,6 +144,8 @@ struct part {
     uint32_t is_awaited;  /* a FETCH_IDLE of a follower may be waiting for it */
     uint64_t news_ns;     /* when it last began to follow, or a response had an entry for it */
     uint64_t fresh_ns;    /* it had every committed record at this time */
+    uint64_t loan_end_ns; /* R26: it has its leader's lease until then */
+    uint64_t wish_end_ns; /* and asks for that until then */
     uint64_t heard_ns;    /* when the last request that got a response was sent */
     uint32_t dirty;       /* it has made progress in this round, and is in loop.dirty */
     enum part_health health;
@@ -319,8 +323,40 @@ void lead_hold(struct part *part, const char *id, uint64_t node_epoch, uint64_t 
 int lead_gives_history(struct part *part, const char *id);
 /* Returns 1 if the lease allows strong reads (R14). Call it after reading. */
 int lead_lease(const struct part *part);
+/* R26: lends the lease to a follower that has just fetched. Returns when that ends, or 0. */
+uint64_t lead_lend(struct part *part, const char *id);
 /* Receives the result of a struct alter, on the partition's loop. */
 void lead_altered(struct kvs_task *task);
+
+/* ---- loans.c --------------------------------------------------------------------------------- */
+
+/* R26: whether this server's replica keeps its place in the ISR while the server has a lease, unless
+ * its leader removes it. */
+static inline int placement_allows_loan(const struct map *m, const struct placement *pl)
+{
+    int is_in_sync = 0;
+
+    for (uint32_t i = 0; i < pl->isr_count; i++) {
+        is_in_sync |= pl->isr[i] == m->me;
+    }
+    return is_in_sync && pl->leader >= 0 && !pl->moving && !m->nodes[m->me].draining &&
+           m->feature_level >= KVS_LEVEL_LOANS;
+}
+
+/* Whether nothing can be committed without this follower at the moment. */
+static inline int part_has_loan(const struct part *part, const struct map *m,
+                                const struct placement *pl, uint64_t now_ns)
+{
+    return part->role == ROLE_FOLLOWER && now_ns < part->loan_end_ns &&
+           now_ns < atomic_load_explicit(&part->svc->lease_until_ns, memory_order_relaxed) &&
+           placement_allows_loan(m, pl);
+}
+
+/* Whether a follower may answer a page that meets no change (partition_cursor). In any case, it asks
+ * for loans from now on. */
+int loan_use(struct part *part, const struct map *m, const struct placement *pl, uint64_t now_ns);
+/* Takes the loan of a response to a fetch that was sent at part->asked_ns. */
+void loan_take(struct part *part, uint16_t loan_ms);
 
 /* ---- probation.c ----------------------------------------------------------------------------- */
 
@@ -374,7 +410,7 @@ void peer_refuse(struct storage *s, struct kvs_request *req, int rc, const char 
 void fetch_progress(struct loop *l);
 /* Called when the high watermark has increased. Followers that serve reads get it soon,
  * instead of at the end of their long poll. */
-void fetch_hw_moved(const struct part *part);
+void fetch_hw_moved(struct part *part);
 /* Ends all waiting requests of followers when the server stops. */
 void fetch_end(struct loop *l);
 
@@ -386,6 +422,8 @@ void follow_all(struct loop *l);
 /* Called when partitions that follow a leader have made progress. Sends the next requests to the
  * leaders. */
 void follow_progress(struct loop *l);
+/* Lets the partition leave the fetcher of the idle ones. */
+void follow_wake(const struct part *part);
 /* R18: notes which leaders do not answer, and goes on asking those that no longer lead. */
 void follow_upkeep(struct loop *l);
 void follow_end(struct loop *l);

@@ -5,7 +5,7 @@
  *
  *   request                                    answer
  *   u8   version, 1                            u8   version, 1
- *   u8   length of the cluster id              u8[3] 0
+ *   u8   length of the cluster id              u16  R26: a loan in ms, or 0; u8 0
  *   u8   length of the node id                 u32  number of entries
  *   u8   1 + account_shrink, so usually 0         per entry
  *   u32  number of positions                     u64  stream
@@ -38,6 +38,11 @@
 #define FETCH_DISK_FULL 1u
 /* Another such bit: the positions have not changed for a while, and there may be thousands. */
 #define FETCH_IDLE 2u
+/* Clients of the follower wait for changes, so it wants each new high watermark at once. */
+#define FETCH_EAGER 4u
+/* R26: it asks for a loan, which holds for all positions, and counts from when it has asked. */
+#define FETCH_BORROWS 8u
+#define FETCH_FLAGS   0xfu
 
 enum fetch_status {
     FETCH_OK = 0,
@@ -57,6 +62,17 @@ struct fetch_entry {
     uint64_t stream, hw, leo, end;
     uint32_t status, leader_epoch, epoch, size;
 };
+
+/* The first four bytes of a response. */
+static inline uint32_t fetch_answer_head(uint16_t loan_ms)
+{
+    return FETCH_VERSION | (uint32_t)loan_ms << 8;
+}
+
+static inline uint16_t fetch_answer_loan_ms(uint32_t head)
+{
+    return (uint16_t)(head >> 8);
+}
 
 static inline void fetch_position_put(char out[FETCH_POSITION_SIZE], const struct fetch_position *p)
 {

@@ -20,6 +20,7 @@ static void shares_free(struct list *l)
         kvs_buf_fini(&l->shares[i].rows);
         kvs_buf_fini(&l->shares[i].after);
         kvs_buf_fini(&l->shares[i].asked);
+        sweep_reset(&l->shares[i].sweep, l->svc->host);
         kvs_reserve_anyway(l->svc->host, &l->shares[i].memory, 0);
     }
     kvs_arena_fini(&l->groups);
@@ -80,6 +81,29 @@ static void list_end(struct list *l)
     shares_free(l);
     kvs_response_header(l->req, "KVS-Served-By", l->svc->host->node_id);
     kvs_complete(l->svc->host, l->req);
+}
+
+/* R26: if a follower could not answer, this begins the list again, and returns 1. */
+static int turn_to_leaders(struct list *l)
+{
+    const struct map *m = loop_here(l->svc)->map;
+    const struct table *t = m == NULL ? NULL : map_table_by_id(m, l->q.table_id);
+    uint32_t needs_leader = 0;
+
+    for (uint32_t i = 0; i < l->share_count; i++) {
+        needs_leader |= l->shares[i].needs_leader;
+    }
+    if (!needs_leader) {
+        return 0;
+    }
+    shares_free(l);
+    if (t == NULL || t->naming != l->q.naming) {
+        answer_no_leader(l->svc, l->req, RENAMED);
+    } else {
+        l->q.borrows = 0;
+        list_begin_whole(l->svc, l->req, t, &l->q);
+    }
+    return 1;
 }
 
 /* If a share has failed, this completes the request or starts it again, and returns 1. */
@@ -144,11 +168,13 @@ static void answer_list(struct gather *g)
     struct page page;
 
     kvs_charge(l->req);
-    if (answer_failure(l)) {
+    if (turn_to_leaders(l) || answer_failure(l)) {
         return;
     }
-    if (l->q.portion != 0) {
+    if (l->q.way == WAY_RANKS) {
         ranks_merge(l, &page);
+    } else if (query_sweeps(&l->q)) {
+        sweep_merge(l, &page);
     } else {
         page_merge(l, &page);
     }
@@ -221,6 +247,7 @@ static struct share *share_get(struct list *l, struct share **place, int owner, 
     kvs_buf_init(&sh->rows, host, &list_memory);
     kvs_buf_init(&sh->after, host, &list_memory);
     kvs_buf_init(&sh->asked, host, &list_memory);
+    kvs_arena_init(&sh->sweep.arena, host, NULL, 0);
     return sh;
 }
 
@@ -229,7 +256,7 @@ static int shares_make(struct list *l, const struct table *t)
 {
     struct storage *s = l->svc;
     const struct map *m = loop_here(s)->map;
-    uint32_t loops = s->host->loop_count, most = loops + m->node_count, asked = 0;
+    uint32_t loops = s->host->loop_count, most = loops + m->node_count;
     struct share **places = kvs_arena_calloc(&l->req->arena, most * sizeof(struct share *));
 
     l->shares = kvs_arena_alloc(&l->req->arena, (l->q.single ? 1 : most) * sizeof *l->shares);
@@ -247,11 +274,9 @@ static int shares_make(struct list *l, const struct table *t)
         } else if (owner != OWNER_NONE) {
             share_get(l, &places[loops + (uint32_t)owner], owner, l->req->loop)->partition_count++;
         }
-        asked += owner != OWNER_NONE;
     }
+    quotas_begin(l);
     for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
-        sh->quota = quota_of(&l->q.page, sh->partition_count, asked);
-        quota_narrow(sh);
         if (sh->owner != OWNER_HERE) {
             sh->peer = away_peer(l->req, &m->nodes[sh->owner]);
         }
@@ -306,4 +331,23 @@ void list_begin(struct list *l, const struct table *t)
         }
     }
     gather_here(&l->gather, share_of);
+}
+
+void list_begin_whole(struct storage *s, struct kvs_request *req, const struct table *t,
+                      const struct query *q)
+{
+    const struct map *m = loop_here(s)->map;
+    struct list *l = list_new(s, req, t, q);
+
+    if (l == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        l->owners[i] = q->borrows ? OWNER_HERE : owner_of(m, t, i);
+        if (l->owners[i] == OWNER_NONE) {
+            answer_no_leader(s, req, "a partition of the table has no leader at the moment");
+            return;
+        }
+    }
+    list_begin(l, t);
 }

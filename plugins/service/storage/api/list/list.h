@@ -8,14 +8,18 @@
  *   list_away.c   the share of another server
  *   list_page.c   merges the shares into a page
  *   list_count.c  counts by ranks
+ *   list_sweep.c  counts, sums and filters without a row for each entry
  *
  * A share has a row for each entry that it has passed, whether that matches or not. At first it
  * reads a little more than its part of a page. If the merge runs out of its rows before the page is
  * full, it is asked for more. So the work for a page does not grow with the number of loops.
  *
  * A count needs the positions only to find where its page ends. So its shares read a window of
- * rows at a time, and forget those that the merge has passed. Without a filter, it first tries
- * ranks.
+ * rows at a time, and forget those that the merge has passed. But it first tries ranks, or
+ * with a filter or statistics, a sweep.
+ *
+ * Other pages are read from the replicas of this server if it has all partitions, so that they need
+ * no call. If one of its followers cannot answer (R26), the list begins again with the leaders.
  *
  * A cursor is a gap between entries: it has a position, and the side of it on which the gap is. So
  * it leads both to the next page and to the previous one (D8). That one is read in the opposite
@@ -29,6 +33,7 @@
 
 #define EXAMINED_DEFAULT 10000u
 #define PAGE_COST_MAX    (16u << 20) /* see forms_result.cost */
+#define PAGE_GROUPS_MAX  10000u
 #define UNLIMITED        UINT64_MAX
 
 /* The size of some rows, or a limit for it. */
@@ -36,6 +41,20 @@ enum measure { MEASURE_ITEMS, MEASURE_BYTES, MEASURE_ENTRIES, MEASURE_COST, MEAS
 
 struct amount {
     uint64_t of[MEASURE_COUNT];
+};
+
+/* The work of one round of the loop, which takes about a millisecond, in bytes of JSON. */
+#define ROUND_WORK     (512u << 10)
+#define WORK_PER_ENTRY UINT64_C(128)
+#define WORK_PER_SEEK  (4u * WORK_PER_ENTRY)  /* a round reads for at least as long as it seeks */
+#define WORK_PER_REST  (64u * WORK_PER_ENTRY) /* for CURSOR_SKIP_MAX invisible entries */
+
+/* How the shares read. A page that begins in one of the other ways may go on with WAY_ROWS. */
+enum way {
+    WAY_ROWS,
+    WAY_RANKS,
+    WAY_CUT,   /* they look for the end of a sweep; if there is no need for one, they sweep */
+    WAY_SWEEP, /* up to query.through */
 };
 
 /* A list or an index query. Its slices point into the request. */
@@ -57,10 +76,46 @@ struct query {
     struct forms forms;  /* in a count, rows have only what it selects, as plain JSON */
     struct stats *stats; /* D9, on the server that responds; or NULL */
     struct kvs_slice stats_of, group_by; /* from which that was parsed */
-    /* If not 0, it is counted by ranks; see struct range_count. */
-    uint32_t portion;
+    uint32_t is_sparse; /* its cursor says that the previous page had few matches */
+    uint32_t borrows;   /* R26: followers on this server may answer */
+    enum way way;
+    uint32_t portion; /* these two are not for WAY_ROWS; see struct range_count */
     struct kvs_slice through;
 };
+
+static inline int query_sweeps(const struct query *q)
+{
+    return q->way == WAY_CUT || q->way == WAY_SWEEP;
+}
+
+/* Whether each partition has one ascending range of positions for it. */
+static inline int query_is_plain(const struct query *q)
+{
+    return q->scope.owner.ptr == NULL && q->scope.spans[0].head_size == 0 && !q->descending &&
+           !q->is_backward;
+}
+
+/* That range. */
+static inline struct cursor_range query_range(const struct query *q)
+{
+    return (struct cursor_range){.secondary_id = q->scope.secondary_id,
+                                 .low = q->scope.spans[0].low,
+                                 .high = q->scope.spans[0].high,
+                                 .after = q->after,
+                                 .includes_after = q->includes_after};
+}
+
+/* The earlier of two cuts. An empty one lies after all others. */
+static inline struct kvs_slice cut_earlier(struct kvs_slice a, struct kvs_slice b)
+{
+    return a.len == 0 || (b.len > 0 && kvs_slice_cmp(b, a) < 0) ? b : a;
+}
+
+/* The hash in a cursor with query.is_sparse. */
+static inline uint64_t hash_sparse(uint64_t hash)
+{
+    return hash ^ 1u;
+}
 
 /* The hash in a cursor whose gap is before its position, in the order of the query. */
 static inline uint64_t hash_flipped(uint64_t hash)
@@ -75,8 +130,9 @@ static inline int query_is_bounded(const struct query *q)
 }
 
 /* A share that counts by ranks has one row: ROW_RANKED, whose cost is the count and whose position
- * is the cut; or ROW_UNRANKED. */
-enum row_kind { ROW_MATCH, ROW_MISS, ROW_TOO_COSTLY, ROW_RANKED, ROW_UNRANKED };
+ * is the cut; or ROW_GIVEN_UP. A sweep ends with one of those, or with ROW_SWEPT, whose JSON has
+ * varints for the numbers of matches and entries, and then the groups (stats_pack). */
+enum row_kind { ROW_MATCH, ROW_MISS, ROW_TOO_COSTLY, ROW_RANKED, ROW_GIVEN_UP, ROW_SWEPT };
 
 struct row {
     uint32_t position_at, position_len;
@@ -104,6 +160,14 @@ static inline int amount_reaches(const struct amount *a, const struct amount *li
     return reaches;
 }
 
+/* What a share keeps between the rounds of a sweep. */
+struct sweep {
+    struct kvs_arena arena;
+    struct parsed_forms *forms; /* NULL until it has begun */
+    struct stats *stats;
+    uint32_t partition; /* it has passed those before this one */
+};
+
 /* The rows that one loop or one other server contributes. */
 struct share {
     struct kvs_task task;
@@ -123,6 +187,7 @@ struct share {
     /* Why the request fails. `undecided`: the first entry may be an item that is being renewed; see
      * partition_undecided. */
     uint32_t building, gone, not_leader, too_few, no_memory, undecided;
+    uint32_t needs_leader;       /* R26: a follower cannot answer */
     uint32_t is_too_old;         /* another server does not understand the filter */
     uint32_t no_room;            /* another server had no memory for it */
     char held[HELD_DETAIL_SIZE]; /* T8: the intent for which it has waited in vain; or empty */
@@ -131,6 +196,7 @@ struct share {
     struct kvs_buf json, positions, rows;
     struct kvs_buf after;   /* if not empty, the next round continues after this position */
     const struct row *next; /* for the merge */
+    struct sweep sweep;
     struct reader_turn turn;
     struct kvs_reservation memory;
 };
@@ -212,6 +278,9 @@ struct list *list_new(struct storage *s, struct kvs_request *req, const struct t
                       const struct query *q);
 /* Reads the partitions that have an owner, and completes the request. */
 void list_begin(struct list *l, const struct table *t);
+/* Begins a list of all partitions. */
+void list_begin_whole(struct storage *s, struct kvs_request *req, const struct table *t,
+                      const struct query *q);
 
 /* list_share.c. Reads the partitions of this loop. Returns 1 if it has to continue in another
  * round. */
@@ -221,6 +290,11 @@ int share_has_turn(struct share *sh);
 /* The partition with this number, if the share reads it. If it should but cannot, the share
  * fails. */
 struct partition *share_partition(struct share *sh, const struct table *t, uint32_t number);
+/* Appends the JSON of an item of a list that has passed the filter. */
+void share_render(struct share *sh, struct partition *p, const struct item_view *item,
+                  struct kvs_slice selected, struct kvs_slice position);
+/* Adds a row, whose JSON has been appended from row.json_at on. Returns the row's work. */
+uint64_t share_add(struct share *sh, struct row row, struct kvs_slice position);
 /* Reserves what its rows take, also in the response. If there is no room, it sets no_memory. */
 void share_weigh(struct share *sh);
 
@@ -240,10 +314,22 @@ struct page {
     uint32_t short_count; /* so many shares have got a new quota, and the page is not valid */
 };
 
-/* The part of `total` that a share with `own` of `all` partitions will most likely not exceed. */
-struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all);
-/* Limits the quota of a share of a count to one window. */
-void quota_narrow(struct share *sh);
+static inline size_t page_row_count(const struct page *page)
+{
+    return page->rows.len / sizeof(struct page_row);
+}
+
+static inline struct page_row *page_rows(const struct page *page)
+{
+    return (struct page_row *)(void *)page->rows.ptr;
+}
+
+/* Gives the shares their first quotas. */
+void quotas_begin(struct list *l);
+/* Makes an empty page that has every row of the shares, in no order. */
+void page_collect(struct list *l, struct page *ret);
+/* Has all shares forget what they have read, and begin again in another way. */
+void page_begin_again(struct list *l, struct page *page, enum way way);
 /* Merges the rows of the shares. The caller frees ret->rows, which may have failed. */
 void page_merge(struct list *l, struct page *ret);
 /* Sets the response for a client. */
@@ -253,8 +339,19 @@ void page_respond(struct list *l, const struct page *page);
 void ranks_choose(struct query *q, uint32_t partition_count);
 /* Adds the row of this loop. */
 void ranks_read(struct share *sh, const struct table *t);
-/* Like page_merge. If ret->short_count is not 0, all shares begin again with the changed query. */
+/* Like page_merge. */
 void ranks_merge(struct list *l, struct page *ret);
+
+/* list_sweep.c. Has the query try a sweep, if that is likely to succeed. */
+void sweep_choose(struct query *q, const struct map *m, uint32_t partition_count);
+/* Reads the partitions of this loop. Returns 1 if it has to continue in another round. */
+int sweep_read(struct share *sh, const struct table *t);
+/* Like page_merge. */
+void sweep_merge(struct list *l, struct page *ret);
+/* Whether the next page should try a sweep. */
+int sweep_is_promising(const struct list *l, const struct page *page);
+/* Frees its memory, after which it can begin again. */
+void sweep_reset(struct sweep *w, const struct kvs_host *host);
 
 /* list_away.c. Asks the owner of the share for its rows, and calls gather_answered. */
 void share_ask(struct share *sh);

@@ -16,6 +16,7 @@
  *   2 slices: where, select
  *   the scope (scope.c), u8 includes_after, u8 is_backward, u32 portion, slice: through
  *   u32  number of partitions, u32 each
+ *   only for a sweep: u8 enum way, and 2 slices: stats, group_by
  *
  * A slice is a u32 length (~0: absent) and the bytes. A limit of ~0 means that there is none.
  * Without a limit for the items, they are only counted. With the argument LEAN_ARG, rows have the
@@ -36,8 +37,13 @@
 /* Whether the row counts towards a limit of the query, so that asking again must come to an end. */
 static int row_is_valid(const struct query *q, const struct row *row)
 {
-    if (q->portion != 0) {
-        return row->kind == ROW_RANKED || row->kind == ROW_UNRANKED;
+    if (q->way == WAY_RANKS) {
+        return row->kind == ROW_RANKED || row->kind == ROW_GIVEN_UP;
+    }
+    if (query_sweeps(q)) {
+        return row->kind == ROW_SWEPT || row->kind == ROW_GIVEN_UP ||
+               (row->kind == ROW_MATCH && !q->counts) ||
+               (row->kind == ROW_RANKED && q->way == WAY_CUT && row->position_len > 0);
     }
     return row->kind == ROW_MATCH || row->kind == ROW_TOO_COSTLY ||
            (row->kind == ROW_MISS && query_is_bounded(q));
@@ -162,6 +168,11 @@ static void put_question(const struct share *sh, struct kvs_buf *b)
             kvs_buf_u32(b, i);
         }
     }
+    if (query_sweeps(q)) {
+        kvs_buf_u8(b, (uint8_t)q->way);
+        slice_put(b, q->stats_of);
+        slice_put(b, q->group_by);
+    }
 }
 
 void share_ask(struct share *sh)
@@ -193,8 +204,8 @@ void share_ask(struct share *sh)
 
 void share_respond(struct list *l, const struct page *page)
 {
-    const struct page_row *rows = (const struct page_row *)(const void *)page->rows.ptr;
-    uint32_t count = (uint32_t)(page->rows.len / sizeof *rows);
+    const struct page_row *rows = page_rows(page);
+    uint32_t count = (uint32_t)(page_row_count(page));
     struct kvs_buf b;
 
     kvs_buf_init(&b, l->svc->host, &list_memory);
@@ -286,6 +297,7 @@ static int read_query(struct kvs_reader *in, struct kvs_arena *arena, struct que
     q->is_backward = kvs_read_u8(in) == 1;
     q->portion = kvs_read_u32(in);
     q->through = slice_take(in);
+    q->way = q->portion != 0 ? WAY_RANKS : WAY_ROWS;
     return in->failed || !query_is_valid(q) ? KVS_EINVAL : 0;
 }
 
@@ -300,7 +312,22 @@ static int read_partitions(struct kvs_reader *in, struct list *l)
         }
         l->owners[number] = OWNER_HERE;
     }
-    return kvs_read_done(in) ? 0 : KVS_EINVAL;
+    return in->failed ? KVS_EINVAL : 0;
+}
+
+/* Reads what may follow those. */
+static int read_sweep(struct kvs_reader *in, struct query *q)
+{
+    if (in->rest.len == 0) {
+        return 0;
+    }
+    q->way = kvs_read_u8(in) == WAY_CUT ? WAY_CUT : WAY_SWEEP;
+    q->stats_of = slice_take(in);
+    q->group_by = slice_take(in);
+    if (!kvs_read_done(in) || !query_is_plain(q) || !query_is_bounded(q)) {
+        return KVS_EINVAL;
+    }
+    return q->stats_of.len <= FORM_SIZE_MAX && q->group_by.len <= FORM_SIZE_MAX ? 0 : KVS_EINVAL;
 }
 
 void items_share(void *self, struct kvs_request *req)
@@ -334,7 +361,8 @@ void items_share(void *self, struct kvs_request *req)
     if (l == NULL) {
         return;
     }
-    if (read_partitions(&in, l) != 0 || (q.scope.secondary_id == 0 && !t->ordered)) {
+    if (read_partitions(&in, l) != 0 || read_sweep(&in, &l->q) != 0 ||
+        (q.scope.secondary_id == 0 && !t->ordered)) {
         peer_refuse(s, req, KVS_EINVAL, "items.share");
         return;
     }

@@ -9,27 +9,18 @@
 
 void ranks_choose(struct query *q, uint32_t partition_count)
 {
-    int is_plain = q->scope.owner.ptr == NULL && q->scope.spans[0].head_size == 0 &&
-                   !q->descending && !q->is_backward;
+    uint32_t portion = (uint32_t)(q->page.of[MEASURE_ENTRIES] / partition_count);
 
-    if (q->counts && is_plain && !forms_are_given(&q->forms)) {
-        q->portion = (uint32_t)(q->page.of[MEASURE_ENTRIES] / partition_count);
+    if (q->counts && query_is_plain(q) && !forms_are_given(&q->forms) && portion > 0) {
+        q->way = WAY_RANKS;
+        q->portion = portion;
     }
-}
-
-static struct kvs_slice cut_earlier(struct kvs_slice a, struct kvs_slice b)
-{
-    return a.len == 0 || (b.len > 0 && kvs_slice_cmp(b, a) < 0) ? b : a;
 }
 
 void ranks_read(struct share *sh, const struct table *t)
 {
     const struct query *q = &sh->list->q;
-    const struct cursor_range range = {.secondary_id = q->scope.secondary_id,
-                                       .low = q->scope.spans[0].low,
-                                       .high = q->scope.spans[0].high,
-                                       .after = q->after,
-                                       .includes_after = q->includes_after};
+    const struct cursor_range range = query_range(q);
     struct row row = {.kind = ROW_RANKED};
     struct kvs_slice cut = {0};
     uint64_t count = 0;
@@ -39,15 +30,13 @@ void ranks_read(struct share *sh, const struct table *t)
         struct partition *p = share_partition(sh, t, i);
 
         if (p != NULL && !partition_count_range(p, &range, q->read, q->now_ms, &c)) {
-            row.kind = ROW_UNRANKED;
+            row.kind = ROW_GIVEN_UP;
         }
         count += c.count;
         cut = cut_earlier(cut, c.cut);
     }
     row.cost = (uint32_t)timing_at_most(count, UINT32_MAX);
-    row.position_len = (uint32_t)cut.len;
-    kvs_buf_append(&sh->positions, cut.ptr, cut.len);
-    kvs_buf_append(&sh->rows, &row, sizeof row);
+    (void)share_add(sh, row, cut);
 }
 
 void ranks_merge(struct list *l, struct page *ret)
@@ -57,31 +46,20 @@ void ranks_merge(struct list *l, struct page *ret)
     uint64_t count = 0;
     int is_ranked = 1;
 
-    *ret = (struct page){.last = q->through, .more = q->through.ptr != NULL};
-    kvs_buf_init(&ret->rows, l->svc->host, &list_memory);
-    for (const struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
-        for (size_t i = 0; i < share_row_count(sh); i++) {
-            const struct row *row = &share_rows(sh)[i];
+    page_collect(l, ret);
+    for (size_t i = 0; i < page_row_count(ret); i++) {
+        const struct page_row *r = &page_rows(ret)[i];
 
-            kvs_buf_append(&ret->rows, &(struct page_row){sh, row}, sizeof(struct page_row));
-            is_ranked &= row->kind == ROW_RANKED;
-            count += row->cost;
-            cut = cut_earlier(cut, row_position(sh, row));
-        }
+        is_ranked &= r->row->kind == ROW_RANKED;
+        count += r->row->cost;
+        cut = cut_earlier(cut, row_position(r->share, r->row));
     }
     if (l->is_for_peer || (is_ranked && count <= q->page.of[MEASURE_ENTRIES])) {
         ret->amount.of[MEASURE_ITEMS] = ret->amount.of[MEASURE_ENTRIES] = count;
-        return;
-    }
-    if (is_ranked && cut.len > 0 && q->through.ptr == NULL) {
+    } else if (is_ranked && cut.len > 0 && q->through.ptr == NULL) {
         q->through = kvs_slice(kvs_arena_xstrdup(&l->req->arena, cut), cut.len);
+        page_begin_again(l, ret, WAY_RANKS);
     } else {
-        q->portion = 0;
+        page_begin_again(l, ret, WAY_ROWS);
     }
-    for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
-        kvs_buf_clear(&sh->rows);
-        kvs_buf_clear(&sh->positions);
-        sh->is_short = 1;
-    }
-    ret->short_count = l->share_count;
 }

@@ -20,9 +20,10 @@ static uint64_t root_of(uint64_t n)
     return root;
 }
 
-/* Items are spread by a hash, so a number of rows is binomial. It gets one and a half standard
+/* The part of `total` that a share with `own` of `all` partitions will most likely not exceed.
+ * Items are spread by a hash, so a number of rows is binomial. It gets one and a half standard
  * deviations beyond its mean: more would waste more rows than a second round costs. */
-struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all)
+static struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all)
 {
     struct amount quota = *total;
 
@@ -41,7 +42,8 @@ struct amount quota_of(const struct amount *total, uint32_t own, uint32_t all)
     return quota;
 }
 
-void quota_narrow(struct share *sh)
+/* Limits the quota of a share of a count to one window. */
+static void quota_narrow(struct share *sh)
 {
     uint64_t *entries = &sh->quota.of[MEASURE_ENTRIES];
     uint64_t window = sh->owner == OWNER_HERE ? WINDOW_ENTRIES : 4 * WINDOW_ENTRIES;
@@ -49,6 +51,23 @@ void quota_narrow(struct share *sh)
     window += 2 * share_width(sh);
     if (list_forgets(sh->list) && *entries > window) {
         *entries = window;
+    }
+}
+
+void quotas_begin(struct list *l)
+{
+    uint32_t all = 0;
+
+    for (const struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
+        all += sh->partition_count;
+    }
+    for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
+        if (query_sweeps(&l->q)) {
+            sh->quota = l->q.page;
+        } else {
+            sh->quota = quota_of(&l->q.page, sh->partition_count, all);
+            quota_narrow(sh);
+        }
     }
 }
 
@@ -91,7 +110,7 @@ static void page_add(const struct list *l, struct page *page, const struct share
                      const struct row *row)
 {
     if (l->q.stats != NULL && row->kind == ROW_MATCH) {
-        page->is_unsummed = !stats_add(l->q.stats, row_json(sh, row), &page->detail);
+        page->is_unsummed = !stats_add(l->q.stats, row_json(sh, row), NULL, &page->detail);
     } else if (l->is_for_peer || row->json_len > 0) {
         kvs_buf_append(&page->rows, &(struct page_row){sh, row}, sizeof(struct page_row));
     }
@@ -103,7 +122,7 @@ static void page_add(const struct list *l, struct page *page, const struct share
 static int page_is_full(const struct list *l, const struct page *page)
 {
     return page->is_too_costly || page->is_unsummed || amount_reaches(&page->amount, &l->q.page) ||
-           (l->q.stats != NULL && stats_is_full(l->q.stats));
+           (l->q.stats != NULL && stats_group_count(l->q.stats) >= PAGE_GROUPS_MAX);
 }
 
 /* After a share has run out, the merge goes on without it. So it finds all shares that can be short
@@ -168,12 +187,45 @@ void page_merge(struct list *l, struct page *ret)
     quotas_divide(l, ret->short_count);
 }
 
+/* ---- the other ways -------------------------------------------------------------------------- */
+
+void page_collect(struct list *l, struct page *ret)
+{
+    *ret = (struct page){.last = l->q.through, .more = l->q.through.ptr != NULL};
+    kvs_buf_init(&ret->rows, l->svc->host, &list_memory);
+    for (const struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
+        for (size_t i = 0; i < share_row_count(sh); i++) {
+            kvs_buf_append(&ret->rows, &(struct page_row){sh, &share_rows(sh)[i]},
+                           sizeof(struct page_row));
+        }
+    }
+}
+
+void page_begin_again(struct list *l, struct page *page, enum way way)
+{
+    l->q.way = way;
+    if (way == WAY_ROWS) {
+        l->q.portion = 0;
+        l->q.through = kvs_slice(NULL, 0);
+    }
+    for (struct share *sh = l->shares; sh < l->shares + l->share_count; sh++) {
+        kvs_buf_clear(&sh->rows);
+        kvs_buf_clear(&sh->positions);
+        kvs_buf_clear(&sh->json);
+        kvs_buf_clear(&sh->after);
+        sweep_reset(&sh->sweep, l->svc->host);
+        sh->is_short = 1;
+    }
+    quotas_begin(l);
+    page->short_count = l->share_count;
+}
+
 /* ---- the response ---------------------------------------------------------------------------- */
 
 static void put_items(const struct list *l, const struct page *page, struct kvs_buf *b)
 {
-    const struct page_row *rows = (const struct page_row *)(const void *)page->rows.ptr;
-    size_t count = page->rows.len / sizeof *rows;
+    const struct page_row *rows = page_rows(page);
+    size_t count = page_row_count(page);
 
     (void)kvs_buf_reserve(b, page->amount.of[MEASURE_BYTES] + 256);
     kvs_buf_append_str(b, l->q.ndjson ? "" : "{\"items\":[");
@@ -193,9 +245,9 @@ static void put_items(const struct list *l, const struct page *page, struct kvs_
 /* In the lean form, they follow the JSON. */
 static void put_values(const struct page *page, struct kvs_buf *b)
 {
-    const struct page_row *rows = (const struct page_row *)(const void *)page->rows.ptr;
+    const struct page_row *rows = page_rows(page);
 
-    for (size_t i = 0; i < page->rows.len / sizeof *rows; i++) {
+    for (size_t i = 0; i < page_row_count(page); i++) {
         struct kvs_slice row = row_json(rows[i].share, rows[i].row), value = lean_value_take(&row);
 
         kvs_buf_append(b, value.ptr, value.len);
@@ -204,9 +256,9 @@ static void put_values(const struct page *page, struct kvs_buf *b)
 
 static void rows_reverse(const struct page *page)
 {
-    struct page_row *rows = (struct page_row *)(void *)page->rows.ptr;
+    struct page_row *rows = page_rows(page);
 
-    for (size_t i = 0, end = page->rows.len / sizeof *rows; i + 1 < end; i++, end--) {
+    for (size_t i = 0, end = page_row_count(page); i + 1 < end; i++, end--) {
         struct page_row first = rows[i];
 
         rows[i] = rows[end - 1];
@@ -230,6 +282,9 @@ static struct ends ends_make(struct list *l, const struct page *page)
     const char *near = q->cursor.ptr != NULL ? kvs_arena_xstrdup(arena, q->cursor) : NULL;
     const char *far = NULL;
 
+    if (page->more && sweep_is_promising(l, page)) {
+        c.query = hash_sparse(c.query);
+    }
     if (page->more) {
         far = query_is_bounded(q) ? cursor_make_secret(l->svc, arena, &c)
                                   : cursor_make(l->svc, arena, &c);

@@ -158,6 +158,8 @@ static int take_cursor(struct asking *a)
         kvs_complete(a->s->host, a->req);
         return 0;
     }
+    q->is_sparse = c.query == hash_sparse(q->hash);
+    c.query = q->is_sparse ? q->hash : c.query;
     if (c.table_id != a->t->first_id || c.secondary_id != q->scope.secondary_id ||
         (c.query != q->hash && c.query != hash_flipped(q->hash))) {
         return malformed(a,
@@ -177,31 +179,53 @@ static void send_to_leader(const struct asking *a)
     route_to_leader(&r, a->t, "the leader of this partition cannot be reached");
 }
 
-static void begin(const struct asking *a)
+static void single_begin(const struct asking *a)
 {
-    const struct map *m = loop_here(a->s)->map;
-    const struct table *t = a->t;
     struct list *l;
 
-    if (a->q.single && owner_of(m, t, a->q.partition) != OWNER_HERE) {
+    if (owner_of(loop_here(a->s)->map, a->t, a->q.partition) != OWNER_HERE) {
         send_to_leader(a);
         return;
     }
-    l = list_new(a->s, a->req, t, &a->q);
-    if (l == NULL) {
+    l = list_new(a->s, a->req, a->t, &a->q);
+    if (l != NULL) {
+        l->owners[a->q.partition] = OWNER_HERE;
+        list_begin(l, a->t);
+    }
+}
+
+/* R26. A page that may examine many entries is left to the leaders, which share that work. */
+static int may_borrow(const struct query *q, const struct map *m, const struct table *t)
+{
+    int has_follower = 0;
+
+    if (query_is_bounded(q) || q->read != READ_COMMITTED) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        const struct placement *pl = &t->placements[i];
+
+        if (pl->leader != m->me && !placement_allows_loan(m, pl)) {
+            return 0;
+        }
+        has_follower |= pl->leader != m->me;
+    }
+    return has_follower;
+}
+
+static void begin(struct asking *a)
+{
+    const struct map *m = loop_here(a->s)->map;
+    struct query *q = &a->q;
+
+    if (q->single) {
+        single_begin(a);
         return;
     }
-    if (a->q.single) {
-        l->owners[a->q.partition] = OWNER_HERE;
-    }
-    for (uint32_t i = 0; !a->q.single && i < t->partition_count; i++) {
-        l->owners[i] = owner_of(m, t, i);
-        if (l->owners[i] == OWNER_NONE) {
-            answer_no_leader(a->s, a->req, "a partition of the table has no leader at the moment");
-            return;
-        }
-    }
-    list_begin(l, t);
+    ranks_choose(q, a->t->partition_count);
+    sweep_choose(q, m, a->t->partition_count);
+    q->borrows = (uint32_t)may_borrow(q, m, a->t);
+    list_begin_whole(a->s, a->req, a->t, q);
 }
 
 /* Goes on with a query whose range is known. */
@@ -221,7 +245,6 @@ static void take_page_and_begin(struct asking *a)
     }
     take_limits(a);
     if (take_cursor(a)) {
-        ranks_choose(q, a->t->partition_count);
         begin(a);
     }
 }

@@ -6,12 +6,6 @@
 #include "api/list/list.h"
 #include "api/list/list_heap.h"
 
-/* The work of one round of the loop, which takes about a millisecond, in bytes of JSON. */
-#define ROUND_WORK     (512u << 10)
-#define WORK_PER_ENTRY UINT64_C(128)
-#define WORK_PER_SEEK  (4u * WORK_PER_ENTRY)  /* a round reads for at least as long as it seeks */
-#define WORK_PER_REST  (64u * WORK_PER_ENTRY) /* for CURSOR_SKIP_MAX invisible entries */
-
 /* A cursor in one span of one partition. */
 struct source {
     struct partition_cursor cursor;
@@ -30,15 +24,43 @@ static struct kvs_slice position_of(const struct source *s)
     return kvs_slice(s->cursor.position.ptr + s->head_size, s->cursor.position.len - s->head_size);
 }
 
+void share_render(struct share *sh, struct partition *p, const struct item_view *item,
+                  struct kvs_slice selected, struct kvs_slice position)
+{
+    const struct query *q = &sh->list->q;
+
+    if (q->is_live) {
+        live_line_put(
+            &sh->json, sh->list->svc,
+            &(struct live_line){p, item, q->first_id, q->with_value, selected, position, {0}});
+    } else if (q->is_lean) {
+        render_lean_item(&sh->json, p, item, selected, (int)q->with_value);
+    } else if (selected.ptr != NULL) {
+        render_selected(&sh->json, p, item, selected);
+    } else {
+        render_item(&sh->json, p, item, (int)q->with_value);
+    }
+}
+
+uint64_t share_add(struct share *sh, struct row row, struct kvs_slice position)
+{
+    row.position_at = (uint32_t)sh->positions.len;
+    row.position_len = (uint32_t)position.len;
+    row.json_len = (uint32_t)sh->json.len - row.json_at;
+    kvs_buf_append(&sh->positions, position.ptr, position.len);
+    kvs_buf_append(&sh->rows, &row, sizeof row);
+    amount_add(&sh->filled, &row);
+    return (uint64_t)row.cost + row.json_len;
+}
+
 /* Appends the JSON of a row, if it needs any. */
 static void item_judge(struct share *sh, struct parsed_forms *forms,
                        const struct partition_cursor *c, struct kvs_slice position, struct row *row)
 {
-    const struct query *q = &sh->list->q;
     struct item_view item = c->item;
     struct forms_result result = {0};
     enum forms_outcome outcome = FORMS_DONE;
-    char room[FORMS_ROOM_SIZE];
+    char room[FORMS_LOOP_ROOM_SIZE];
     struct kvs_arena arena;
 
     kvs_arena_init(&arena, sh->list->svc->host, room, sizeof room);
@@ -50,18 +72,10 @@ static void item_judge(struct share *sh, struct parsed_forms *forms,
                 : outcome == FORMS_TOO_COSTLY ? ROW_TOO_COSTLY
                                               : ROW_MISS;
     sh->no_memory |= outcome == FORMS_NO_MEMORY;
-    if (row->kind == ROW_MATCH && q->counts) {
+    if (row->kind == ROW_MATCH && sh->list->q.counts) {
         kvs_buf_append(&sh->json, result.selected.ptr, result.selected.len);
-    } else if (row->kind == ROW_MATCH && q->is_live) {
-        live_line_put(&sh->json, sh->list->svc,
-                      &(struct live_line){
-                          c->p, &item, q->first_id, q->with_value, result.selected, position, {0}});
-    } else if (row->kind == ROW_MATCH && q->is_lean) {
-        render_lean_item(&sh->json, c->p, &item, result.selected, (int)q->with_value);
-    } else if (row->kind == ROW_MATCH && result.selected.ptr != NULL) {
-        render_selected(&sh->json, c->p, &item, result.selected);
     } else if (row->kind == ROW_MATCH) {
-        render_item(&sh->json, c->p, &item, (int)q->with_value);
+        share_render(sh, c->p, &item, result.selected, position);
     }
     kvs_arena_fini(&arena);
 }
@@ -76,30 +90,31 @@ static int is_foreign(const struct query *q, const struct partition_cursor *c)
 static uint64_t row_add(struct share *sh, struct parsed_forms *forms,
                         const struct partition_cursor *c, struct kvs_slice position)
 {
-    struct row row = {.position_at = (uint32_t)sh->positions.len,
-                      .position_len = (uint32_t)position.len,
-                      .json_at = (uint32_t)sh->json.len,
-                      .cost = (uint32_t)position.len,
-                      .kind = ROW_MISS};
+    struct row row = {
+        .json_at = (uint32_t)sh->json.len, .cost = (uint32_t)position.len, .kind = ROW_MISS};
 
     if (!is_foreign(&sh->list->q, c)) {
         item_judge(sh, forms, c, position, &row);
     }
-    row.json_len = (uint32_t)sh->json.len - row.json_at;
-    kvs_buf_append(&sh->positions, position.ptr, position.len);
-    kvs_buf_append(&sh->rows, &row, sizeof row);
-    amount_add(&sh->filled, &row);
     sh->is_blocked = row.kind == ROW_TOO_COSTLY;
     /* Even a row without its value has read that for the item's `indexes`. */
-    return (uint64_t)row.cost + row.json_len + (row.json_len > 0 ? c->item.value.len : 0);
+    return share_add(sh, row, position) + (sh->json.len > row.json_at ? c->item.value.len : 0);
 }
 
-static void sources_step(struct heap *h)
+/* Moves the first source on. One that is unsettled only finds its first item, so a page reads no
+ * item of the partitions that it does not reach. */
+static void sources_step(struct share *sh, struct heap *h)
 {
     struct source *first = h->at[0].source;
+    struct partition_cursor *c = &first->cursor;
 
-    partition_next(&first->cursor);
-    if (first->cursor.valid) {
+    if (c->is_unsettled) {
+        partition_seek_on(c);
+    } else {
+        partition_next(c);
+    }
+    sh->needs_leader |= c->has_met_change && partition_role(c->p) == PARTITION_FOLLOWER;
+    if (c->valid) {
         heap_advance(h, position_of(first));
     } else {
         heap_pop(h);
@@ -115,10 +130,14 @@ static int walk(struct share *sh, struct parsed_forms *forms, struct heap *h)
     uint64_t work = 0, work_max = ROUND_WORK + share_width(sh) * WORK_PER_SEEK;
 
     heap_order(h);
-    while (h->count > 0) {
+    while (h->count > 0 && !sh->needs_leader) {
         const struct partition_cursor *c = &((struct source *)h->at[0].source)->cursor;
         struct kvs_slice position = h->at[0].position;
 
+        if (c->is_unsettled) {
+            sources_step(sh, h);
+            continue;
+        }
         if (c->undecided && !q->is_from_any) { /* the page ends before this item */
             sh->more = sh->is_blocked = share_row_count(sh) > 0;
             sh->undecided = share_row_count(sh) == 0;
@@ -136,7 +155,7 @@ static int walk(struct share *sh, struct parsed_forms *forms, struct heap *h)
             work += WORK_PER_ENTRY + row_add(sh, forms, c, position);
             added = position;
         }
-        sources_step(h);
+        sources_step(sh, h);
         if (work > work_max && h->count > 0 && !kvs_slice_eq(h->at[0].position, position)) {
             kvs_buf_clear(&sh->after);
             kvs_buf_append(&sh->after, position.ptr, position.len);
@@ -166,10 +185,30 @@ static int is_asked(const struct share *sh, const struct table *t, uint32_t i)
     return sh->list->owners[i] == OWNER_HERE && loop_of(sh->list->svc, t->id, i) == sh->loop;
 }
 
+static int is_borrowed(const struct share *sh, const struct part *part)
+{
+    return sh->list->q.borrows && part != NULL && part->role == ROLE_FOLLOWER;
+}
+
 static int may_read(const struct share *sh, const struct part *part)
 {
     return part != NULL && !part->waits &&
-           (part_may_read(part, sh->list->q.read) || partition_may_confirm(part->partition));
+           (is_borrowed(sh, part) || part_may_read(part, sh->list->q.read) ||
+            partition_may_confirm(part->partition));
+}
+
+/* R26: notes whether one of the share's followers has to leave the page to its leader. All of them
+ * ask for loans, so that they can answer the next pages. */
+static void loans_check(struct share *sh, const struct table *t)
+{
+    const struct map *m = sh->list->svc->loops[sh->loop].map;
+    uint64_t now_ns = kvs_mono_ns(sh->list->svc->host);
+
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        if (is_asked(sh, t, i) && is_borrowed(sh, t->parts[i])) {
+            sh->needs_leader |= !loan_use(t->parts[i], m, &t->placements[i], now_ns);
+        }
+    }
 }
 
 static void on_confirmed(void *share, int rc)
@@ -186,7 +225,8 @@ static void on_confirmed(void *share, int rc)
 static int may_tell(struct share *sh, const struct table *t)
 {
     for (uint32_t i = 0; i < t->partition_count; i++) {
-        if (!is_asked(sh, t, i) || part_may_read(t->parts[i], sh->list->q.read)) {
+        if (!is_asked(sh, t, i) || is_borrowed(sh, t->parts[i]) ||
+            part_may_read(t->parts[i], sh->list->q.read)) {
             continue;
         }
         if (!partition_may_confirm(t->parts[i]->partition) ||
@@ -238,7 +278,7 @@ static void source_add(const struct query *q, struct sources *s, struct partitio
     struct source *added = &s->all[s->heap.count];
 
     added->head_size = head_size;
-    partition_seek_range(p, range, q->read, q->now_ms, &added->cursor);
+    partition_peek_range(p, range, q->read, q->now_ms, &added->cursor);
     if (added->cursor.valid) {
         s->heap.at[s->heap.count++] = (struct heap_entry){position_of(added), added};
     }
@@ -256,7 +296,8 @@ static void span_open(struct share *sh, const struct table *t, const struct span
                                  .includes_after = share_includes_after(sh),
                                  .is_reversed = q->is_backward,
                                  .reads_values = !q->counts || forms_are_given(&q->forms),
-                                 .is_short = q->scope.span_count > 1,
+                                 .is_short = q->scope.span_count > 1 ||
+                                             sh->quota.of[MEASURE_ITEMS] < 2 * share_width(sh),
                                  .owner = q->scope.owner};
 
     for (uint32_t i = 0; i < t->partition_count; i++) {
@@ -278,6 +319,7 @@ static void share_hold(struct share *sh, uint64_t more_bytes)
     struct list *l = sh->list;
     uint64_t bytes = more_bytes + 2 * (sh->json.len + sh->positions.len + sh->rows.len);
 
+    bytes += sh->sweep.stats == NULL ? 0 : stats_size_bytes(sh->sweep.stats);
     sh->no_memory |= sh->json.failed || sh->positions.failed || sh->rows.failed || sh->after.failed;
     sh->no_memory |= !share_reserve(l->svc->host, &sh->memory, &l->reserved_bytes, bytes, 1);
     sh->no_memory |= atomic_load(&l->lacks_memory);
@@ -286,6 +328,7 @@ static void share_hold(struct share *sh, uint64_t more_bytes)
         kvs_buf_fini(&sh->json);
         kvs_buf_fini(&sh->positions);
         kvs_buf_fini(&sh->rows);
+        sweep_reset(&sh->sweep, l->svc->host);
         (void)share_reserve(l->svc->host, &sh->memory, &l->reserved_bytes, 0, 1);
     }
 }
@@ -351,6 +394,29 @@ int share_has_turn(struct share *sh)
     return 1;
 }
 
+static int way_read(struct share *sh, const struct table *t)
+{
+    if (sh->list->q.way == WAY_RANKS) {
+        ranks_read(sh, t);
+        return 0;
+    }
+    return query_sweeps(&sh->list->q) ? sweep_read(sh, t) : rows_read(sh, t);
+}
+
+/* The first check only saves work. As in may_tell, it is the one after reading that counts. */
+static int borrowed_read(struct share *sh, const struct table *t)
+{
+    int more;
+
+    loans_check(sh, t);
+    if (sh->needs_leader) {
+        return 0;
+    }
+    more = rows_read(sh, t);
+    loans_check(sh, t);
+    return more;
+}
+
 int share_run(struct share *sh)
 {
     struct storage *s = sh->list->svc;
@@ -365,14 +431,12 @@ int share_run(struct share *sh)
         return 0;
     }
     KVS_ASSERT(host, t->partition_count == sh->list->partition_count);
-    if (sh->list->q.portion != 0) {
-        ranks_read(sh, t);
-    } else {
-        more = rows_read(sh, t);
-    }
-    if (!sh->not_leader && !sh->building && !may_tell(sh, t)) {
+    more = sh->list->q.borrows ? borrowed_read(sh, t) : way_read(sh, t);
+    if (!sh->not_leader && !sh->building && !sh->needs_leader && !may_tell(sh, t)) {
         sh->not_leader = 1;
     }
+    /* The leaders may be able to answer, and otherwise give the right error. */
+    sh->needs_leader |= sh->list->q.borrows && (sh->not_leader || sh->building);
     share_weigh(sh);
-    return more && !sh->not_leader && !sh->no_memory;
+    return more && !sh->not_leader && !sh->needs_leader && !sh->no_memory;
 }

@@ -6,6 +6,7 @@
  * Anybody may deliver a committed decision, and any number of times. So a delivery goes on for its
  * recipients if the home gets another leader, which begins its own. */
 #include "api/transactions/transactions.h"
+#include "kvs/levels.h"
 
 struct delivery {
     LIST_ENTRY(delivery) link;
@@ -109,6 +110,15 @@ static void on_applied(struct message *m, int rc)
     shipment_end(d);
 }
 
+static uint8_t flags_of(const struct delivery *d)
+{
+    int may_ride =
+        LIST_EMPTY(&d->recipients) && loop_here(d->svc)->map->feature_level >= KVS_LEVEL_RIDERS;
+
+    return (uint8_t)((d->decision.name.key.ptr != NULL ? APPLY_REMEMBERS : 0) |
+                     (may_ride ? APPLY_MAY_RIDE : 0));
+}
+
 /* Sends the votes of one partition from `begin` on. Returns where they end. */
 static uint32_t shipment_send(struct delivery *d, const struct table *t, uint32_t begin)
 {
@@ -124,7 +134,7 @@ static uint32_t shipment_send(struct delivery *d, const struct table *t, uint32_
     b = &sh->message.body;
     kvs_buf_u64(b, d->decision.time_ms);
     kvs_buf_u64(b, d->decision.tables);
-    kvs_buf_u8(b, d->decision.name.key.ptr != NULL);
+    kvs_buf_u8(b, flags_of(d));
     do {
         vote_put(b, &d->votes[end++]);
     } while (end < d->decision.vote_count && !d->is_confirmed[end] &&

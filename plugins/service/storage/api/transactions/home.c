@@ -56,11 +56,20 @@ static void home_refuse(struct coordinator *c, int rc)
 
 /* ---- after the commit ------------------------------------------------------------------------ */
 
+static void respond_filled(struct coordinator *c, const struct version *firsts, uint32_t count)
+{
+    struct kvs_buf unfilled = c->outcome;
+
+    kvs_buf_init(&c->outcome, c->route.svc->host, &transaction_memory);
+    response_fill(kvs_buf_slice(&unfilled), firsts, count, &c->outcome);
+    kvs_buf_fini(&unfilled);
+    coordinator_respond(c);
+}
+
 static void on_delivered(struct recipient *r, const struct version *firsts, uint32_t count)
 {
     struct coordinator *c = KVS_CONTAINER_OF(r, struct coordinator, recipient);
     struct kvs_request *req = c->route.req;
-    struct kvs_buf unfilled = c->outcome;
 
     if (firsts == NULL) {
         kvs_problem(req,
@@ -75,10 +84,7 @@ static void on_delivered(struct recipient *r, const struct version *firsts, uint
         kvs_complete(c->route.svc->host, req);
         return;
     }
-    kvs_buf_init(&c->outcome, c->route.svc->host, &transaction_memory);
-    response_fill(kvs_buf_slice(&unfilled), firsts, count, &c->outcome);
-    kvs_buf_fini(&unfilled);
-    coordinator_respond(c);
+    respond_filled(c, firsts, count);
 }
 
 static void on_committed(struct write_batch *wb, int rc)
@@ -107,6 +113,11 @@ static void on_committed(struct write_batch *wb, int rc)
     }
     if (c->decision.len == 0) {
         coordinator_respond(c);
+        return;
+    }
+    if (c->needs_no_versions) { /* T5: the intents hold the items, so every read waits for them */
+        delivery_join(s, &c->attempt.home->to, c->decided, kvs_buf_slice(&c->decision), NULL);
+        respond_filled(c, NULL, 0);
         return;
     }
     c->recipient.done = on_delivered;

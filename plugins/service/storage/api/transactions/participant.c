@@ -52,7 +52,8 @@ void reply_after(struct step *st, struct partition *p,
     int rc;
 
     kvs_buf_count(&st->reply);
-    st->wb = (struct write_batch){.ops = st->ops, .count = st->count, .acks = 2, .cb = on_settled};
+    st->wb = (struct write_batch){
+        .ops = st->ops, .count = st->count, .acks = 2, .may_ride = st->may_ride, .cb = on_settled};
     rc = await(p, &st->wb);
     if (rc != 0) {
         step_refuse(st, rc, 0);
@@ -314,18 +315,20 @@ static void step_apply(struct step *st, struct partition *p)
 {
     struct kvs_reader *in = &st->in;
     struct origin origin = {.time_ms = kvs_read_u64(in), .id = st->head.attempt};
-    uint32_t remembers;
+    uint32_t flags;
     int rc = 0;
 
     origin.tables = kvs_read_u64(in);
-    remembers = kvs_read_u8(in);
+    flags = kvs_read_u8(in);
+    st->may_ride = (flags & APPLY_MAY_RIDE) != 0 && partition_is_unawaited(p);
     reply_begin(st, REPLY_DONE);
     while (rc == 0 && in->rest.len > 0) {
         struct vote vote = vote_take(in);
         struct version first = {0};
 
         origin.change_count = vote.change_count;
-        rc = in->failed ? KVS_EPEER : partition_apply(p, &origin, &vote, remembers, &first);
+        rc = in->failed ? KVS_EPEER
+                        : partition_apply(p, &origin, &vote, flags & APPLY_REMEMBERS, &first);
         kvs_buf_u32(&st->reply, first.epoch);
         kvs_buf_u64(&st->reply, first.offset);
     }

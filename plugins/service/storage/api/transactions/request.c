@@ -261,6 +261,7 @@ static void transaction_go(struct batch_request *b)
     c->positions = (enum positions)arg_of(req, TRANSACTION_POSITIONS).u;
     c->fails_if_busy =
         arg_of(req, TRANSACTION_IF_BUSY).u == IF_BUSY_FAIL && b->ops[0].op.kind == WRITE_CHECK;
+    c->needs_no_versions = arg_of(req, TRANSACTION_VERSIONS).u == VERSIONS_OPTIONAL;
     coordinator_begin(c, t);
 }
 

@@ -95,6 +95,14 @@ void response_abridge(const struct storage *s, struct kvs_slice response, struct
     }
 }
 
+/* Where the member begins whose value follows this text. A version is never the first member. */
+static size_t version_member_at(struct kvs_slice before)
+{
+    while (before.len > 0 && before.ptr[--before.len] != ',') {
+    }
+    return before.len;
+}
+
 /* Returns 0 if a version is no longer known. */
 static int result_fill(struct kvs_slice rest, const struct version *firsts, uint32_t count,
                        struct kvs_buf *b)
@@ -106,6 +114,12 @@ static int result_fill(struct kvs_slice rest, const struct version *firsts, uint
         struct version first;
         uint64_t at;
 
+        if (end != NULL && firsts == NULL) {
+            kvs_buf_append(b, rest.ptr,
+                           version_member_at(kvs_slice(rest.ptr, (size_t)(gap - rest.ptr))));
+            rest = kvs_slice(end + 1, rest.len - (size_t)(end + 1 - rest.ptr));
+            continue;
+        }
         if (end == NULL || kvs_u64_parse(kvs_slice(gap + 1, (size_t)(end - gap - 1)), &at) != 0 ||
             at >> 32 >= count || firsts[at >> 32].epoch == 0) {
             return 0;

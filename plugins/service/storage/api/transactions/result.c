@@ -145,8 +145,8 @@ static int groups_put(struct merge *m)
     int is_summed = stats != NULL && stats_begin(stats, arena);
 
     for (size_t i = 0; is_summed && i < m->count; i++) {
-        is_summed = stats_add(stats, m->rows[i].json, &detail);
-        if (stats_is_full(stats)) {
+        is_summed = stats_add(stats, m->rows[i].json, NULL, &detail);
+        if (stats_group_count(stats) > QUERY_GROUPS_MAX) {
             return merge_fail(m, WRITE_TOO_COSTLY, QUERY_TOO_LARGE);
         }
     }

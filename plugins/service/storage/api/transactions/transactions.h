@@ -41,7 +41,7 @@ extern const struct kvs_mem_tag transaction_memory;
  *   PREPARE  u32 first id of the home's table, sized partition key of the home, varint number of
  *            the first intent, operations
  *   READ     operations. Its attempt is 0 if no VERIFY follows
- *   APPLY    u64 time, u64 tables, u8 whether to remember the versions, votes
+ *   APPLY    u64 time, u64 tables, u8 flags, votes
  *   STAGE    like PREPARE
  *   TRY      like RESERVE
  *   LOOK     u64 observer or 0, varint max_bytes, varint flags, varint limit, where, select, scope
@@ -84,6 +84,10 @@ enum step_kind {
 #define LOOK_DESCENDS   2u
 #define LOOK_HAS_ITEMS  4u /* otherwise their JSON is empty, or what a count selects */
 #define LOOK_HAS_VALUES 8u
+
+/* The flags of STEP_APPLY. */
+#define APPLY_REMEMBERS 1u /* the versions */
+#define APPLY_MAY_RIDE  2u /* T5: no client waits for them; it needs KVS_LEVEL_RIDERS */
 
 /* They share a byte with the kind, and need KVS_LEVEL_PRECEDENCE or KVS_LEVEL_POSITIONS. */
 #define STEP_HAS_PRECEDENCE 0x80u /* T18 */
@@ -184,7 +188,8 @@ enum response_kind { RESPONSE_RESULTS = 1, RESPONSE_FAILURE, RESPONSE_LOST };
 
 /* J12: appends the response without the results that are too large to be remembered. */
 void response_abridge(const struct storage *s, struct kvs_slice response, struct kvs_buf *b);
-/* Appends the response with the versions that the first records of its intents have got. */
+/* Appends the response with the versions that the first records of its intents have got. If `firsts`
+ * is NULL, it leaves those versions out. */
 void response_fill(struct kvs_slice response, const struct version *firsts, uint32_t count,
                    struct kvs_buf *b);
 /* Sets the response of the request, in the form of its method. */
@@ -226,6 +231,7 @@ struct step {
     struct hold_wait wait;
     struct ticket ticket;
     struct write_batch wb;   /* with which the reply waits */
+    uint32_t may_ride;       /* see struct write_batch */
     struct partition *voter; /* it adds its floor to the reply; or NULL */
     struct kvs_buf reply;
     struct kvs_reservation memory; /* of the rows in it */
@@ -307,6 +313,7 @@ struct party {
 
 #define QUERY_COUNT_MAX    100u  /* in a transaction */
 #define QUERY_ITEMS_MAX    1000u /* in the result of one */
+#define QUERY_GROUPS_MAX   999u
 #define QUERY_VERSION_SIZE 16u
 #define QUERY_TOO_LARGE                                                                            \
     "a query in a transaction can examine 10,000 entries, and return 1,000 items or 999 groups: "  \
@@ -393,6 +400,7 @@ struct coordinator {
     uint32_t keep_ms;
     uint32_t is_reserved; /* partitions may have its reservation */
     uint32_t fails_if_busy;
+    uint32_t needs_no_versions; /* T5 */
     enum positions positions;
     struct logs logs;
     uint32_t collision_count, shortage_count; /* of its attempts */

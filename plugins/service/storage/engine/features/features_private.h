@@ -83,7 +83,6 @@ void note_count(struct partition *p, const struct item *note, int sign);
 void note_end(struct partition *p, const struct item *note); /* before it is freed */
 /* The tombstone is about to get the offset leo. */
 void delete_ends_note(struct partition *p, const struct item *tombstone);
-int holds_bar_procedures(const struct partition *p);
 /* Ends all attempts, reservations and waits. */
 void holds_wake(struct partition *p);
 void times_lead(struct partition *p); /* this replica begins to lead */

@@ -19,6 +19,7 @@
 #define WAKES_PER_ROUND 256u
 #define BUCKETS_MIN     16u
 #define PER_BUCKET      4u /* average number of watches before the table grows */
+#define WATCHED_NS      UINT64_C(1000000000)
 
 /* ---- lists ----------------------------------------------------------------------------------- */
 
@@ -168,6 +169,7 @@ static int watch(struct partition *p, uint64_t hash, struct partition_watch *w)
         w->partition = p;
         ring_add(bucket_of(&p->watches, w->hash), w);
         p->watches.count++;
+        p->watches.added_ns = kvs_mono_ns(p->host);
     }
     return rc;
 }
@@ -230,6 +232,13 @@ int partition_watch_prefix(struct partition *p, uint32_t secondary_id, struct kv
         t->shape_count--; /* the entry was added for this watch, which failed */
     }
     return rc;
+}
+
+int partition_is_watched(const struct partition *p)
+{
+    const struct watches *w = &p->watches;
+
+    return w->count > 0 || (w->added_ns != 0 && kvs_mono_ns(p->host) - w->added_ns < WATCHED_NS);
 }
 
 void partition_unwatch(struct partition_watch *w)

@@ -94,6 +94,7 @@ void items_fini(struct items *items)
         items->conf->index->map_free(items->index);
     }
     slabs_end(items->slabs);
+    slabs_end(items->entry_slabs);
     epoch_table_fini(items->host, &storage_other, &items->item_epochs);
     for (uint32_t i = TYPE_NOTE + 1; i < items->type_count; i++) {
         kvs_free(items->host, &storage_other, (void *)(uintptr_t)items->types[i].ptr,

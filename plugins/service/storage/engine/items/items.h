@@ -40,12 +40,21 @@ struct pending {
  * have the value. */
 struct entry {
     struct item *item; /* a version that has the value, or NULL if none is known */
-    uint32_t refs;
-    uint16_t len;             /* length of the composite key */
-    uint16_t prefix_len : 15; /* length of its first part, the value */
-    uint16_t has_tag : 1;     /* the item's tag precedes the composite key; see twins.c */
+    uint32_t refs : 22;
+    uint32_t len : 13;        /* length of the composite key */
+    uint32_t prefix_len : 11; /* length of its first part, the value */
+    uint32_t has_tag : 1;     /* the item's tag precedes the composite key; see twins.c */
+    uint32_t is_packed : 1;   /* it was allocated from the slabs */
     char bytes[];
-};
+} __attribute__((packed));
+
+#define ENTRY_REFS_MAX   ((1u << 22) - 1)
+#define ENTRY_LEN_MAX    ((1u << 13) - 1)
+#define ENTRY_PREFIX_MAX ((1u << 11) - 1)
+
+KVS_STATIC_ASSERT(sizeof(struct entry) == 14, "the cost of an entry");
+KVS_STATIC_ASSERT(KVS_INDEX_MAP_KEY_MAX <= ENTRY_LEN_MAX, "a composite key fits");
+KVS_STATIC_ASSERT(POSITION_SIZE_MAX <= ENTRY_PREFIX_MAX, "a value fits");
 
 static inline struct kvs_slice entry_position(const struct entry *e)
 {
@@ -127,6 +136,7 @@ struct items {
     struct kvs_index_map *twin;   /* of `index`, or NULL; see twins.c */
     struct kvs_index_map *expiry; /* the newest versions that have a deadline; or NULL */
     struct slabs *slabs;          /* memory of the versions; NULL if there are few */
+    struct slabs *entry_slabs;    /* the same for the entries of secondary indexes */
     uint32_t mark;                /* ITEM_MARK or 0, for new versions; see features/build.c */
     uint32_t copied;              /* ITEM_COPIED or 0, for new versions; see features/copy.c */
     uint32_t expiry_dirty;        /* the expiry index lacks entries, because memory ran out */
@@ -285,21 +295,12 @@ static inline int items_have_scan(const struct items *items)
 uint64_t items_scan(const struct items *items, uint64_t at, void (*fn)(void *arg, void *entry),
                     void *arg);
 
-#define LINE_SIZE 64u
-
 /* About the size of its items, but at most 1 KiB. */
 static inline uint32_t prefetch_size(const struct items *items)
 {
     uint64_t size = LINE_SIZE + (items->item_count > 0 ? items->live_bytes / items->item_count : 0);
 
     return size < 1024 ? (uint32_t)size : 1024;
-}
-
-static inline void item_prefetch(const struct item *it, uint32_t size)
-{
-    for (uint32_t at = 0; it != NULL && at < size; at += LINE_SIZE) {
-        __builtin_prefetch((const char *)it + at);
-    }
 }
 
 #endif

@@ -49,10 +49,42 @@ static size_t entry_size(const struct entry *e)
     return sizeof *e + (e->has_tag ? TAG_SIZE : 0u) + e->len;
 }
 
+/* Returns NULL if out of memory. */
+static struct entry *entry_new(struct items *items, struct item *it, struct kvs_slice key,
+                               size_t prefix_len)
+{
+    size_t tag_size = item_has_tag(it) ? TAG_SIZE : 0u;
+    size_t size = sizeof(struct entry) + tag_size + key.len;
+    struct entry *packed, *e;
+
+    if (items->entry_slabs == NULL && items->item_count >= PACK_COUNT_MIN) {
+        items->entry_slabs = slabs_new(items->host, &storage_index);
+    }
+    packed = items->entry_slabs == NULL ? NULL : slabs_alloc(items->entry_slabs, size);
+    e = packed != NULL ? packed : kvs_alloc(items->host, &storage_index, size);
+    if (e == NULL) {
+        return NULL;
+    }
+    *e = (struct entry){.item = it,
+                        .refs = 1,
+                        .len = key.len & ENTRY_LEN_MAX,
+                        .prefix_len = prefix_len & ENTRY_PREFIX_MAX,
+                        .has_tag = tag_size > 0,
+                        .is_packed = packed != NULL};
+    memcpy(e->bytes, item_name(it).ptr - tag_size, tag_size);
+    memcpy(e->bytes + tag_size, key.ptr, key.len);
+    items->entry_bytes += size;
+    return e;
+}
+
 static void entry_free(struct items *items, struct entry *e)
 {
     items->entry_bytes -= entry_size(e);
-    kvs_free(items->host, &storage_index, e, entry_size(e));
+    if (e->is_packed) {
+        slabs_free(items->entry_slabs, e, entry_size(e));
+    } else {
+        kvs_free(items->host, &storage_index, e, entry_size(e));
+    }
 }
 
 struct entry *secondary_entry(struct items *items, const struct secondary *s, struct kvs_slice name,
@@ -94,7 +126,7 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     const struct kvs_index_ops *ops = c->items->conf->ordered;
     struct kvs_slice key;
     struct entry *e;
-    size_t prefix_len, tag_size = item_has_tag(c->it) ? TAG_SIZE : 0u;
+    size_t prefix_len;
 
     if (!is_changed(c, s)) {
         return 0;
@@ -106,24 +138,19 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
         return KVS_ENOMEM;
     }
     e = ops->get(s->map, key);
+    if (e != NULL && e->refs == ENTRY_REFS_MAX) {
+        return KVS_ENOMEM;
+    }
     if (e != NULL) {
         e->refs++;
         e->item = c->it;
         c->done++;
         return 0;
     }
-    e = kvs_alloc(c->items->host, &storage_index, sizeof *e + tag_size + key.len);
+    e = entry_new(c->items, c->it, key, prefix_len);
     if (e == NULL) {
         return KVS_ENOMEM;
     }
-    e->refs = 1;
-    e->item = c->it;
-    e->len = (uint16_t)key.len;
-    e->prefix_len = prefix_len & 0x7fffu;
-    e->has_tag = tag_size > 0;
-    memcpy(e->bytes, item_name(c->it).ptr - tag_size, tag_size);
-    memcpy(e->bytes + tag_size, key.ptr, key.len);
-    c->items->entry_bytes += entry_size(e);
     if (entries_put(c->items, s, e) != 0) {
         entry_free(c->items, e);
         return KVS_ENOMEM;

@@ -309,7 +309,7 @@ static int is_json(struct kvs_slice value)
            kvs_json_end(&r) == 0;
 }
 
-static int found_visit(struct kvs_slice value, struct key_visit *v)
+static int found_visit(struct kvs_slice value, struct kvs_slice outline, struct key_visit *v)
 {
     struct pointer_document d;
     int is_open = 0;
@@ -320,7 +320,7 @@ static int found_visit(struct kvs_slice value, struct key_visit *v)
         if (!is_searched(v, &s.index->def) || (v->only != NULL && v->only != s.index)) {
             continue;
         }
-        if (!is_open && !pointer_open(value, &d)) {
+        if (!is_open && !pointer_open_outlined(value, outline, &d)) {
             return 0;
         }
         is_open = 1;
@@ -342,12 +342,22 @@ static int found_visit(struct kvs_slice value, struct key_visit *v)
     return 0;
 }
 
+static int parts_visit(const struct item_parts *parts, struct key_visit *v)
+{
+    struct kvs_slice value = redis_value_of(parts->key, parts->value);
+    int rc = given_visit(parts->indexes, v);
+
+    if (rc != 0) {
+        return rc;
+    }
+    return found_visit(value, value.len == parts->value.len ? parts->outline : kvs_slice(NULL, 0),
+                       v);
+}
+
 int secondary_keys_of(struct kvs_slice key, struct kvs_slice given, struct kvs_slice value,
                       struct key_visit *v)
 {
-    int rc = given_visit(given, v);
-
-    return rc != 0 ? rc : found_visit(redis_value_of(key, value), v);
+    return parts_visit(&(struct item_parts){.key = key, .value = value, .indexes = given}, v);
 }
 
 /* The entries of a version must follow from that version alone, and the pieces of a string are
@@ -376,7 +386,7 @@ int secondary_keys_visit(const struct item *it, struct key_visit *v)
     if (kvs_slice_eq_str(parts.content_type, PIECES_TYPE)) {
         pieces_leave_out(v);
     }
-    return secondary_keys_of(parts.key, parts.indexes, parts.value, v);
+    return parts_visit(&parts, v);
 }
 
 int secondaries_each(struct items *items, const struct item *it, secondary_key_fn *fn, void *arg)

@@ -145,6 +145,7 @@ void item_view_fill(const struct items *items, const struct item *it, struct ite
     ret->expires_at_ms = parts.expires_at_ms;
     ret->item = it;
     ret->indexes = NULL;
+    ret->outline = parts.outline;
 }
 
 struct item *newest_version(const struct items *items, struct kvs_slice key,

@@ -5,8 +5,12 @@
 
 #include "kvs/hashing.h"
 #include "layout/tags.h"
+#include "pointer.h"
 
-#define EXTRA_MASK ((1u << EPOCH_NUMBER_BITS) - 1)
+#define EXTRA_MASK         ((1u << EPOCH_NUMBER_BITS) - 1)
+#define MEMBER_FETCHED_MAX 256 /* bytes */
+
+KVS_STATIC_ASSERT(OUTLINE_SIZE_MAX <= UINT8_MAX, "its length is a byte");
 
 struct shared_value {
     uint64_t refs;
@@ -16,6 +20,11 @@ struct shared_value {
 static size_t own_value_size(size_t len)
 {
     return len < SHARED_SIZE_MIN ? len : sizeof(struct shared_value *);
+}
+
+static int has_outline(size_t value_len)
+{
+    return value_len >= OUTLINED_SIZE_MIN && value_len < SHARED_SIZE_MIN;
 }
 
 uint32_t tag_of(struct kvs_slice partition_key)
@@ -35,8 +44,8 @@ static const char *behind_name(const struct item *it)
     return item_data(it) + item_name_at(it) + item_name_len(it);
 }
 
-/* Where the value is, or the pointer to it. */
-static const char *value_place(const struct item *it)
+/* The outline, or an empty slice in its place. The value or the pointer to it follows. */
+static struct kvs_slice outline_of(const struct item *it)
 {
     const char *p = behind_name(it);
 
@@ -46,7 +55,14 @@ static const char *value_place(const struct item *it)
     if ((it->flags & ITEM_TYPE_INLINE) != 0) {
         p += 1 + (uint8_t)*p;
     }
-    return p;
+    return has_outline(item_value_len(it)) ? kvs_slice(p + 1, (uint8_t)*p) : kvs_slice(p, 0);
+}
+
+static const char *value_place(const struct item *it)
+{
+    struct kvs_slice outline = outline_of(it);
+
+    return outline.ptr + outline.len;
 }
 
 static struct shared_value *shared_at(const char *place)
@@ -67,6 +83,27 @@ size_t item_own_size(const struct item *it)
     return (size_t)(value_place(it) - (const char *)it) + own_value_size(item_value_len(it));
 }
 
+void item_prefetch_members(const struct item *it, uint64_t members, uint32_t size)
+{
+    struct kvs_slice rest = outline_of(it);
+    const char *at = rest.ptr + rest.len, *end = at + item_value_len(it);
+
+    if (members == ALL_MEMBERS || !outline_next(&rest, &at)) {
+        item_prefetch(it, size);
+        return;
+    }
+    for (; members != 0 && at < end; members >>= 1) {
+        const char *begin = at;
+        ptrdiff_t len;
+
+        at = outline_next(&rest, &at) ? at : end;
+        len = at - begin < MEMBER_FETCHED_MAX ? at - begin : MEMBER_FETCHED_MAX;
+        if ((members & 1u) != 0) {
+            item_prefetch(begin, (uint32_t)len + LINE_SIZE - 1);
+        }
+    }
+}
+
 void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY_SIZE_MAX])
 {
     const char *p = behind_name(it);
@@ -85,6 +122,9 @@ void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY
         ret->content_type = kvs_slice(p + 1, (uint8_t)*p);
         p += 1 + ret->content_type.len;
     }
+    ret->outline =
+        has_outline(item_value_len(it)) ? kvs_slice(p + 1, (uint8_t)*p) : kvs_slice(p, 0);
+    p = ret->outline.ptr + ret->outline.len;
     ret->shared = item_value_len(it) < SHARED_SIZE_MIN ? NULL : shared_at(p);
     ret->value = kvs_slice(ret->shared != NULL ? ret->shared->bytes : p, item_value_len(it));
     ret->expires_at_ms = item_expires_at(it);
@@ -156,11 +196,22 @@ static char *header_write(struct item *it, const struct item_parts *parts, size_
     return (char *)(wide + 1);
 }
 
+/* The bytes that precede the value. */
+static struct kvs_slice outline_make(struct kvs_slice value, char room[1 + OUTLINE_SIZE_MAX])
+{
+    if (!has_outline(value.len)) {
+        return kvs_slice(room, 0);
+    }
+    room[0] = (char)pointer_outline(value, room + 1);
+    return kvs_slice(room, 1u + (uint8_t)room[0]);
+}
+
 struct item *item_new(const struct kvs_host *host, struct slabs *slabs, struct epoch_table *epochs,
                       const struct item_parts *parts, int type)
 {
-    char room[NAME_SIZE_MAX];
+    char room[NAME_SIZE_MAX], outline_room[1 + OUTLINE_SIZE_MAX];
     struct kvs_slice name = name_make(parts->key, parts->partition_key, room);
+    struct kvs_slice outline = outline_make(parts->value, outline_room);
     int alone = parts->partition_key.len == 0 || kvs_slice_eq(parts->partition_key, parts->key);
     size_t partition_key_len = alone ? 0 : parts->partition_key.len;
     int epoch_number = fits_narrow(parts, name.len, partition_key_len)
@@ -170,7 +221,8 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs, struct e
         epoch_number >= 0 ? sizeof(struct narrow_header) : sizeof(struct wide_header);
     size_t size = header_size + (parts->expires_at_ms != 0 ? 8 : 0) + (alone ? 0 : TAG_SIZE) +
                   name.len + (parts->indexes.len > 0 ? 2 + parts->indexes.len : 0) +
-                  (type < 0 ? 1 + parts->content_type.len : 0) + own_value_size(parts->value.len);
+                  (type < 0 ? 1 + parts->content_type.len : 0) + outline.len +
+                  own_value_size(parts->value.len);
     struct shared_value *shared;
     struct item *it = slabs == NULL ? NULL : slabs_alloc(slabs, size);
     uint8_t packed = it == NULL ? 0 : ITEM_PACKED;
@@ -205,7 +257,7 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs, struct e
         p = put(p + 1, parts->content_type);
     }
     if (parts->value.len < SHARED_SIZE_MIN) {
-        (void)put(p, parts->value);
+        (void)put(put(p, outline), parts->value);
     } else if ((shared = shared_take(host, parts)) != NULL) {
         memcpy(p, &shared, sizeof(struct shared_value *));
     } else {

@@ -11,6 +11,8 @@
  *   name          key and partition key: name.h
  *   [indexes]     u16 length and explicit secondary keys: (varint id, varint length, encoded)..
  *   [type]        u8 length and content type, if it is not interned
+ *   [outline]     u8 length and json/outline.h, if the value has at least OUTLINED_SIZE_MIN bytes
+ *                 and is not shared. It is empty unless the value looks like an object
  *   value         or, from SHARED_SIZE_MIN on, a pointer to it: versions that differ only in
  *                 their expiry share it
  *
@@ -38,8 +40,9 @@
 #define ITEM_COPIED      64u  /* see copy.c */
 #define ITEM_PACKED      128u /* it was allocated from the slabs */
 
-#define SHARED_SIZE_MIN 8192u
-#define TAG_SIZE        4u
+#define OUTLINED_SIZE_MIN 256u /* a smaller value is scanned quickly */
+#define SHARED_SIZE_MIN   8192u
+#define TAG_SIZE          4u
 
 /* The beginning of a header. The functions below read the numbers that follow it. */
 struct item {
@@ -121,7 +124,8 @@ static inline const char *item_data(const struct item *it)
 /* The contents of an item. The slices point into it. */
 struct item_parts {
     struct kvs_slice key, partition_key, value, indexes, content_type;
-    uint64_t expires_at_ms; /* 0: never */
+    struct kvs_slice outline; /* of the value; item_new makes its own */
+    uint64_t expires_at_ms;   /* 0: never */
     uint64_t offset;
     uint32_t epoch; /* only for item_new; item_epoch reads it */
     uint32_t tombstone;
@@ -177,10 +181,22 @@ static inline void item_use(struct item *it)
     }
 }
 
+#define LINE_SIZE 64u /* of the processor's cache */
+
+static inline void item_prefetch(const void *at, uint32_t size)
+{
+    for (uint32_t i = 0; at != NULL && i < size; i += LINE_SIZE) {
+        __builtin_prefetch((const char *)at + i);
+    }
+}
+
 uint32_t tag_of(struct kvs_slice partition_key);
 uint64_t item_expires_at(const struct item *it); /* 0: never */
 size_t item_size(const struct item *it);         /* its memory, with the value */
 size_t item_own_size(const struct item *it);     /* size of its allocation */
+/* Has the processor load these members of the value; see struct outline. Without an outline, it
+ * loads the first `size` bytes of the item. */
+void item_prefetch_members(const struct item *it, uint64_t members, uint32_t size);
 /* Fills ret with the contents of an item. `room` is used if the key contains zero bytes; see
  * name_key. partition_key.ptr is NULL if it equals the key. content_type is set only if it is not
  * interned. */

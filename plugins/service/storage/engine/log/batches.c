@@ -27,6 +27,7 @@ struct batch *batch_new(struct log *log)
     b->in_flight = b->cached = 0;
     b->codec_rc = 0;
     b->promised = 0;
+    b->rides_from = 0;
     b->time_max_ms = 0;
     return b;
 }
@@ -115,7 +116,7 @@ static void on_seal(struct kvs_task *task)
     log->seal_armed = 0;
     /* The deletes of clients must not join a batch of expiries. */
     KVS_DASSERT(log->host, "C11", log->open == NULL || !log->open->expires);
-    if (log->open != NULL && !log->open->may_wait) {
+    if (log->open != NULL && (!log->open->may_wait || seal_rider_is_due(log))) {
         batch_seal(log);
     }
     close_check(log);
@@ -123,7 +124,9 @@ static void on_seal(struct kvs_task *task)
 
 static void seal_arm(struct log *log)
 {
-    if (!log->seal_armed) {
+    if (log->is_riding) {
+        seal_alight(log);
+    } else if (!log->seal_armed) {
         log->seal_armed = 1;
         log->seal_task.run = on_seal;
         seal_soon(log);
@@ -134,6 +137,7 @@ void batch_hurry(struct log *log)
 {
     if (log->open != NULL && log->open->may_wait) {
         log->open->may_wait = 0;
+        log->open->rides_from = 0;
         seal_arm(log);
     }
 }

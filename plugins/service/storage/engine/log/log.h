@@ -38,6 +38,7 @@ struct batch {
     /* It is open, and has only records of upkeep, for which no request waits. The next request or
      * upkeep has it sealed, so that it needs no sync of its own. */
     uint32_t may_wait;
+    uint64_t rides_from;  /* with may_wait, it is a rider: 1 + sealer.call_count then; or 0 */
     uint64_t time_max_ms; /* T12: it commits a transaction with this time; or 0 */
     int32_t codec_rc;     /* not 0: a codec that sees all has failed, so nobody may get the batch */
 };
@@ -82,6 +83,7 @@ struct log {
     uint64_t slim_leo;                   /* leo at the last call of log_slim */
     struct kvs_task seal_task;
     uint32_t seal_armed, appends_under_way;
+    uint32_t is_riding;  /* seal_task is among the riders of its sealer */
     uint64_t gathered;   /* group of its newest batch (struct sealer); 0: that batch is committed */
     uint32_t left_plain; /* so many more batches are not compressed; see maybe_compress */
 
@@ -211,6 +213,14 @@ int undecodable(struct kvs_error *err, const char *what);
 /* Schedules log->seal_task, which seals the open batch: at the end of this round, or when the group
  * that is being replicated is committed. */
 void seal_soon(struct log *log);
+/* Makes the open batch a rider, unless the log has no sealer. */
+void seal_ride(struct log *log);
+/* For seal_task, if the open batch may wait. Returns 1 if it is a rider whose time has come. */
+int seal_rider_is_due(struct log *log);
+/* seal_soon for a log that is riding. */
+void seal_alight(struct log *log);
+/* Called when a client waits for a batch of this log. seal_soon for all riders of its loop. */
+void seal_riders(struct log *log);
 /* At the end of this round, seals all batches that wait. Called for writes that wait only for the
  * local journal. */
 void seal_now(struct log *log);

@@ -11,6 +11,8 @@
 
 #define WAIT_MS 2u /* maximum delay, for example if a follower does not respond */
 
+#define RIDE_MS 10u
+
 #define BIT(g) (UINT64_C(1) << (g)->loop)
 
 /* All batches of this loop that wait are sealed at the end of this round. */
@@ -78,6 +80,7 @@ void seal_now(struct log *log)
 {
     struct sealer *g = log->conf->sealer;
 
+    seal_riders(log);
     if (g != NULL && g->waiting != NULL) {
         group_give_up(g);
     }
@@ -135,5 +138,75 @@ void seal_committed(struct log *log)
     log->gathered = 0;
     if (--g->under_way == 0 && atomic_fetch_and(&g->all->under_way, ~BIT(g)) == BIT(g)) {
         group_end(g);
+    }
+}
+
+/* ---- riders ---------------------------------------------------------------------------------- */
+
+static void riders_release(struct sealer *g)
+{
+    g->call_count++;
+    while (g->riders != NULL) {
+        seal_alight(KVS_CONTAINER_OF(g->riders, struct log, seal_task));
+    }
+}
+
+static void on_ride_end(void *arg)
+{
+    struct sealer *g = arg;
+
+    g->ride_timer = NULL;
+    riders_release(g);
+}
+
+void seal_ride(struct log *log)
+{
+    struct sealer *g = log->conf->sealer;
+
+    if (g != NULL && log->open != NULL && log->seal_armed) {
+        log->open->may_wait = 1;
+        log->open->rides_from = g->call_count + 1;
+    }
+}
+
+int seal_rider_is_due(struct log *log)
+{
+    struct sealer *g = log->conf->sealer;
+
+    if (log->open->rides_from == 0) {
+        return 0;
+    }
+    if (log->open->rides_from <= g->call_count) {
+        return 1;
+    }
+    log->seal_armed = log->is_riding = 1;
+    log->seal_task.next = g->riders;
+    g->riders = &log->seal_task;
+    if (g->ride_timer == NULL) {
+        g->ride_timer = g->host->timer_start(g->host->ctx, RIDE_MS, 0, on_ride_end, g);
+    }
+    return 0;
+}
+
+void seal_alight(struct log *log)
+{
+    struct sealer *g = log->conf->sealer;
+    struct kvs_task **at = &g->riders;
+
+    while (*at != &log->seal_task) {
+        at = &(*at)->next;
+    }
+    *at = log->seal_task.next;
+    log->is_riding = 0;
+    if (g->riders == NULL) {
+        kvs_timer_end(g->host, &g->ride_timer);
+    }
+    seal_soon(log);
+}
+
+void seal_riders(struct log *log)
+{
+    if (log->conf->sealer != NULL) {
+        riders_release(log->conf->sealer);
     }
 }

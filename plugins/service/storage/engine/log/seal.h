@@ -2,7 +2,10 @@
  *
  * Groups the writes of the partitions that a server leads. Writes that arrive while a group is
  * being replicated form the next group, so that replicas get a few large batches instead of many
- * small ones. If nothing is being replicated, a write is not delayed. */
+ * small ones. If nothing is being replicated, a write is not delayed.
+ *
+ * A *rider* is a batch for which no client waits. It is sealed with the next batch of its loop for
+ * which one does, so that both share their syncs, or else after RIDE_MS. */
 #ifndef STORAGE_SEAL_H
 #define STORAGE_SEAL_H
 
@@ -14,11 +17,14 @@
 struct sealer {
     const struct kvs_host *host;
     struct sealers *all;
-    struct kvs_timer *timer;  /* limits the delay; set while batches wait */
-    struct kvs_task *waiting; /* tasks that seal the batches that wait */
-    struct kvs_task ended;    /* another loop has ended the group */
-    uint64_t group;           /* number of the newest group */
-    uint32_t under_way;       /* partitions with batches of that group that are not committed */
+    struct kvs_timer *timer;      /* limits the delay; set while batches wait */
+    struct kvs_task *waiting;     /* tasks that seal the batches that wait */
+    struct kvs_timer *ride_timer; /* set while there are riders */
+    struct kvs_task *riders;      /* their tasks */
+    uint64_t call_count;          /* of seal_riders */
+    struct kvs_task ended;        /* another loop has ended the group */
+    uint64_t group;               /* number of the newest group */
+    uint32_t under_way;           /* partitions with batches of that group that are not committed */
     uint32_t loop;
 };
 

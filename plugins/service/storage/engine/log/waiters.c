@@ -26,7 +26,12 @@ int wait_or_answer(struct log *log, struct write_batch *wb)
     }
     KVS_ASSERT(log->host, log->role == PARTITION_LEADER && log->items->hw < log->items->leo);
     KVS_ASSERT(log->host, wb->acks != 2 || !log->refuse_all); /* R2 */
-    batch_hurry(log);
+    if (wb->may_ride) {
+        seal_ride(log);
+    } else {
+        batch_hurry(log);
+        seal_riders(log);
+    }
     wb->last_offset = log->items->leo - 1;
     wb->epoch = log->conf->leader_epoch;
     wb->since_ns = kvs_mono_ns(log->host);

@@ -5,6 +5,7 @@
 #include "operations/operations.h"
 
 #define FETCHED_COUNT 2u /* so many steps ahead */
+#define MEMBERS_AHEAD 4u /* the same if it fetches only some members, so that steps are short */
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
@@ -20,34 +21,42 @@ static void place_step(const struct partition_cursor *c, struct kvs_index_cursor
 static void entry_fetch(struct partition_cursor *c)
 {
     if (c->next_entries.entry != NULL) {
-        __builtin_prefetch(c->next_entries.entry);
-        __builtin_prefetch((const char *)c->next_entries.entry + LINE_SIZE - 1);
+        item_prefetch(c->next_entries.entry, LINE_SIZE + 1);
         place_step(c, &c->next_entries);
     }
 }
 
 static void item_fetch(struct partition_cursor *c)
 {
-    const struct entry *e = c->next_items.entry;
+    const void *entry = c->next_items.entry;
 
-    if (e != NULL) {
-        item_prefetch(c->secondary != 0 ? e->item : c->next_items.entry, c->fetched_size);
-        place_step(c, &c->next_items);
+    if (entry == NULL) {
+        return;
     }
+    if (c->secondary != 0) {
+        item_prefetch(((const struct entry *)entry)->item, c->fetched_size);
+    } else if (c->fetched_members != NULL) {
+        item_prefetch_members(entry, *c->fetched_members, c->fetched_size);
+    } else {
+        item_prefetch(entry, c->fetched_size);
+    }
+    place_step(c, &c->next_items);
 }
 
-/* Neighbours in an index lie far apart in memory, so a walk would mostly wait for that. */
-static void fetching_begin(struct partition_cursor *c, uint32_t reads_values)
+/* Neighbours in an index lie far apart in memory, so a walk would mostly wait for that. In the
+ * primary index, the first stage fetches the beginning of an item, which has its outline. */
+static void fetching_begin(struct partition_cursor *c)
 {
-    c->fetched_size = reads_values ? prefetch_size(&c->p->items) : LINE_SIZE + 1;
+    uint32_t ahead = c->fetched_members != NULL ? MEMBERS_AHEAD : FETCHED_COUNT;
+
     c->next_items = c->at;
-    if (c->secondary != 0) {
+    if (c->secondary != 0 || c->fetched_members != NULL) {
         c->next_entries = c->at;
     }
-    for (uint32_t i = 0; i <= 2 * FETCHED_COUNT; i++) {
+    for (uint32_t i = 0; i <= 2 * ahead; i++) {
         entry_fetch(c);
     }
-    for (uint32_t i = 0; i < FETCHED_COUNT; i++) {
+    for (uint32_t i = 0; i < ahead; i++) {
         item_fetch(c);
     }
 }
@@ -88,7 +97,9 @@ const struct item *cursor_version(struct partition_cursor *c, void *entry)
 
     it = version_visible(&c->p->items, c->read == READ_WHOLE ? version_whole(c->p, newest) : newest,
                          c->read);
+    c->has_met_change |= newest != NULL && item_pending(&c->p->items, newest);
     if (it == NULL || item_expired(it, c->now_ms)) {
+        c->has_met_change |= it != NULL;
         c->undecided = c->read == READ_COMMITTED && version_undecided(c->p, newest, c->now_ms);
         return NULL;
     }
@@ -195,7 +206,7 @@ void partition_seek_after(struct partition *p, struct kvs_slice position, uint32
     settle(ret_c);
 }
 
-void partition_seek_range(struct partition *p, const struct cursor_range *range, uint32_t read,
+void partition_peek_range(struct partition *p, const struct cursor_range *range, uint32_t read,
                           uint64_t now_ms, struct partition_cursor *ret_c)
 {
     const struct secondary *s = secondary_find(&p->items, range->secondary_id);
@@ -234,9 +245,48 @@ void partition_seek_range(struct partition *p, const struct cursor_range *range,
         ret_c->ops->seek(s != NULL ? s->map : p->items.index, from, mode, &ret_c->at);
     }
     if (range->source == SOURCE_INDEX && !range->is_short) {
-        fetching_begin(ret_c, range->reads_values);
+        ret_c->fetched_size = range->reads_values ? prefetch_size(&p->items) : LINE_SIZE + 1;
+        ret_c->fetched_members = s == NULL ? range->members : NULL;
     }
-    settle(ret_c);
+    if (ret_c->at.entry != NULL && !is_past_end(ret_c)) {
+        ret_c->valid = ret_c->is_unsettled = 1;
+        ret_c->position = position_in(ret_c->secondary, ret_c->at.entry);
+    }
+}
+
+void partition_seek_on(struct partition_cursor *c)
+{
+    c->is_unsettled = 0;
+    if (c->fetched_size != 0) {
+        fetching_begin(c);
+    }
+    settle(c);
+}
+
+void partition_seek_range(struct partition *p, const struct cursor_range *range, uint32_t read,
+                          uint64_t now_ms, struct partition_cursor *ret_c)
+{
+    partition_peek_range(p, range, read, now_ms, ret_c);
+    if (ret_c->valid) {
+        partition_seek_on(ret_c);
+    }
+}
+
+struct kvs_slice partition_cut(struct partition *p, const struct cursor_range *range,
+                               uint32_t count)
+{
+    struct partition_cursor c;
+    const void *last = NULL;
+
+    partition_peek_range(p, range, READ_COMMITTED, 0, &c);
+    for (uint32_t i = 0; c.valid && i < count && c.at.entry != NULL; i++) {
+        last = c.at.entry;
+        place_step(&c, &c.at);
+    }
+    if (last == NULL || c.at.entry == NULL || is_past_end(&c)) {
+        return kvs_slice(NULL, 0);
+    }
+    return position_in(c.secondary, last);
 }
 
 void partition_next(struct partition_cursor *c)

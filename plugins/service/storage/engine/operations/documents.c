@@ -100,8 +100,11 @@ enum forms_outcome item_apply(struct partition *p, uint32_t read, struct kvs_are
     struct item *it = (struct item *)(uintptr_t)item->item;
     enum text_state state = it == NULL ? TEXT_UNKNOWN : it->text_state;
     int is_part = kvs_slice_eq_str(item->content_type, KVS_PART_TYPE);
+    struct outline *outline = forms_outline(parsed);
     enum forms_outcome outcome;
 
+    outline->object = item->value.ptr;
+    outline->bytes = it == NULL ? kvs_slice(NULL, 0) : item->outline;
     if (KVS_UNLIKELY(item_is_in_pieces(item))) {
         return pieces_apply(p, read, arena, parsed, item, ret);
     }

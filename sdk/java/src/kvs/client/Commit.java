@@ -20,6 +20,7 @@ final class Commit {
     String reservation;
     boolean reserves; // its items stay reserved
     boolean isOfFunction;
+    boolean isFinal; // it commits a function, which needs no results
     String positions; // "items" or "logs": asks where in their logs the results stand
     List<Map<String, Object>> rows = List.of(); // of the response
 
@@ -85,6 +86,7 @@ final class Commit {
         request.isOfFunction = isOfFunction;
         request.isWrite = write != null;
         request.addHeader("KVS-Positions", positions);
+        request.addHeader("KVS-Versions", isFinal ? "optional" : null);
         if (write != null && reservation != null) { // a function waits when it reserves, not here
             request.addHeader("KVS-If-Busy", "fail");
         }
@@ -101,7 +103,7 @@ final class Commit {
     private Reply parse(Reply reply, List<Object> results) {
         rows = Response.results(reply, steps.size());
         results.clear();
-        for (int i = 0; i < rows.size(); i++) {
+        for (int i = 0; i < rows.size() && !isFinal; i++) {
             if (rows.get(i).containsKey("groups")) { // sums keep their digits
                 String line = reply.text().lines().toList().get(i);
                 rows.get(i).putAll(Json.object(JsonReader.readExact(line)));

@@ -471,6 +471,7 @@ public final class Transaction extends Writes<Transaction> {
         List<Step> steps = checks(used);
         steps.addAll(writes);
         Commit commit = request(timeout, steps);
+        commit.isFinal = true;
         if (used.isEmpty()) { // under a reservation, a collision would fail the function's own
                               // check
             release();

@@ -2,6 +2,7 @@
  *
  * Runs procedures for requests, and between them; see calls.h. */
 #include "calls.h"
+#include "features/transactions/holds.h"
 #include "kvs/method.h"
 
 #define WAITING_MAX 512u   /* records of upkeep that wait for the batch of a client */
@@ -170,7 +171,7 @@ int partition_run(struct partition *p, struct procedure_call *call)
         return CALL_IS_OUTDATED;
     }
     KVS_ASSERT(p->host, p->procedures.long_call == NULL); /* see partition_defer */
-    KVS_ASSERT(p->host, !holds_bar_procedures(p));        /* see partition_await_calm */
+    KVS_ASSERT(p->host, !partition_has_intents(p));       /* see partition_await_calm */
     rc = call->is_read_only ? 0 : batch_prepare(p);
     if (rc != 0) {
         return rc;
@@ -249,7 +250,7 @@ enum kvs_upkeep partition_upkeep(struct partition *p, struct kvs_slice table, in
     }
     procedures_wake(p);
     if (p->log.closing || p->conf.limits.is_copy || !takes_writes(&p->log) ||
-        p->items.leo - p->items.hw > BACKLOG_MAX || holds_bar_procedures(p)) {
+        p->items.leo - p->items.hw > BACKLOG_MAX || partition_has_intents(p)) {
         return next;
     }
     for (struct procedure_state *s = p->procedures.states; s != NULL; s = s->next) {

@@ -70,6 +70,8 @@ void partition_release_expect(struct partition *p, uint64_t owner);
  * since a repetition of the request has another. */
 void partition_turn_pass(struct partition *p, uint64_t owner);
 
+int partition_has_intents(const struct partition *p);
+
 /* Called periodically. Ends the reservations and waits that are over. */
 void partition_holds_upkeep(struct partition *p);
 

@@ -6,10 +6,18 @@
 #define ATTEMPT_MS     60000u /* an attempt whose request has lost its partition ends by itself */
 #define APPLY_KEY_SIZE 21u
 
-/* Lets the open batch wait for the next request or upkeep, if it has only these records. */
-static void batch_defer(const struct partition *p, int was_unawaited)
+int partition_is_unawaited(const struct partition *p)
 {
-    if (was_unawaited && p->log.open != NULL && p->conf.replicated) {
+    return (p->log.open == NULL || p->log.open->may_wait) && holder_count(p, HOLDER_READER) == 0 &&
+           holder_count(p, HOLDER_WRITER) == 0;
+}
+
+/* Lets the open batch wait for the next request or upkeep, or ride on. */
+static void batch_defer(struct partition *p, int was_rider)
+{
+    if (was_rider) {
+        seal_ride(&p->log);
+    } else if (p->log.open != NULL && p->conf.replicated) {
         p->log.open->may_wait = 1;
     }
 }
@@ -351,6 +359,7 @@ int partition_conclude(struct partition *p, uint64_t attempt, const struct reque
                        struct kvs_slice response)
 {
     int is_unawaited = p->log.open == NULL || p->log.open->may_wait;
+    int is_rider = p->log.open != NULL && p->log.open->rides_from != 0;
     const struct item *note;
     struct draft d;
     int rc = p->procedures.long_call != NULL ? KVS_EBUSY : draft_open(p, response.len, &d);
@@ -368,7 +377,9 @@ int partition_conclude(struct partition *p, uint64_t attempt, const struct reque
         return rc;
     }
     draft_keep(p, &d);
-    batch_defer(p, is_unawaited);
+    if (is_unawaited) {
+        batch_defer(p, is_rider);
+    }
     return 0;
 }
 

@@ -78,6 +78,8 @@ int partition_await_commit(struct partition *p, struct write_batch *wb);
  * partition_await_log has to follow. */
 int partition_apply(struct partition *p, const struct origin *origin, const struct vote *vote,
                     uint32_t remembers, struct version *ret_first);
+/* Whether no request waits for the open batch, or for an item. */
+int partition_is_unawaited(const struct partition *p);
 /* T6: removes the intents of an attempt. Nobody waits for that. */
 int partition_abort(struct partition *p, uint64_t attempt);
 

@@ -134,7 +134,7 @@ int partition_has_rival(struct partition *p, uint64_t owner, const struct write_
     return 0;
 }
 
-int holds_bar_procedures(const struct partition *p)
+int partition_has_intents(const struct partition *p)
 {
     return holder_count(p, HOLDER_INTENT) > 0;
 }
@@ -370,6 +370,7 @@ static enum hold_turn turn_later(struct partition *p, struct hold_wait *w,
     if (h == NULL) {
         return turn_missed(p, w, obstacle);
     }
+    batch_hurry(&p->log); /* it may remove the intent */
     h->is_plain = like->is_plain;
     h->task = like->task;
     h->wait = w;
