@@ -239,12 +239,13 @@ class Queries(WithTable):
         self.assertRaises(kvs.Conflict, self.table.stats, of="$.state")
 
     def test_statistics_add_up_several_pages(self) -> None:
-        batch = self.table.batch()
-        for n in range(2500):  # a page ends at 1,000 groups
-            batch.put(f"g{n:04}", {"g": n % 1250, "price": Decimal("0.10")})
-        batch.run()
+        for begin in 0, 6250:  # a page ends after 10,000 entries
+            batch = self.table.batch()
+            for n in range(begin, begin + 6250):
+                batch.put(f"g{n:05}", {"g": n % 6250, "price": Decimal("0.10")})
+            batch.run()
         groups = self.table.stats(prefix="g", of="$.price", group_by="$.g")
-        self.assertEqual([str(one.sum) for one in groups.values()], ["0.20"] * 1250)
+        self.assertEqual([str(one.sum) for one in groups.values()], ["0.20"] * 6250)
 
     def test_escaped_text_matches_only_itself(self) -> None:
         title = self.value("odd")["title"]

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "kvs/mock.h"
+#include "pointer.h"
 #include "json/forms.h"
 
 #define SIZE_MAX_USUAL (1u << 20)
@@ -18,7 +19,7 @@ struct fixture {
     struct kvs_buf value, form;
     struct forms_result result;
     uint64_t size_max;
-    int lacks_memory; /* otherwise, each value is tried again as one that has been checked */
+    int lacks_memory; /* otherwise, each value is tried again as one that is checked and outlined */
 };
 
 static int set_up(void **state)
@@ -76,7 +77,10 @@ static enum forms_outcome run(struct fixture *f, struct forms forms, struct kvs_
     if (outcome != FORMS_TOO_COSTLY && !f->lacks_memory) {
         struct forms_result again;
         enum text_state examined;
+        char outline[OUTLINE_SIZE_MAX];
 
+        *forms_outline(parsed) =
+            (struct outline){value.ptr, kvs_slice(outline, pointer_outline(value, outline)), 0};
         assert_int_equal(
             forms_apply(&f->arena, parsed, value, f->result.state, f->size_max, &again), outcome);
         assert_true(kvs_slice_eq(again.patched, f->result.patched));

@@ -112,7 +112,19 @@ def test_counts_and_groups_of_many_items(c):
             assert sum(p["count"] for p in pages) == count, query
             assert all(0 < p["examined"] <= limit for p in pages[:-1])
     pages = list(t.pages("state", count=True, stats="$.n", group_by="$.n"))
-    assert max(len(p["groups"]) for p in pages) == 1000
+    assert max(len(p["groups"]) for p in pages) == 2250
     assert sum(g["stats"][0]["sum"] for p in pages for g in p["groups"]) == sum(
         i // 4 for i in range(9000)
     )
+
+
+def test_a_page_ends_at_its_limit_of_groups(c):
+    c.create("distinct", partitions=3)
+    t = Table(c.any(), "distinct")
+    for begin in 0, 6000:
+        numbers = range(begin, begin + 6000)
+        puts = [{"op": "put", "key": f"k{n}", "json": {"n": n}} for n in numbers]
+        t.served("POST", "/batch", puts)
+    pages = list(t.pages(count=True, group_by="$.n", max_examined=100_000))
+    assert [len(p["groups"]) for p in pages] == [10_000, 2000]
+    assert {g["by"][0] for p in pages for g in p["groups"]} == set(range(12_000))

@@ -161,3 +161,21 @@ def test_the_audit_trail_names_all_tables(cluster, tmp_path):
         return [line for line in found if line["action"] == "transactions.commit"]
 
     assert [line["table"] for line in until("the trail has it", lines)] == ["a,b"]
+
+
+def test_a_caller_that_needs_no_versions(server):
+    operations = [op("put", "ab"[n % 2], f"k{n}", value=str(n)) for n in range(8)]
+    operations += [op("add", "b", "sum", by=5), op("get", "b", "k1")]
+    headers = {"KVS-Versions": "optional", "Idempotency-Key": "once"}
+    for _ in range(2):
+        status, results = server.ask("POST", COMMIT, operations, headers)
+        assert [r["status"] for r in results] == [201] * 9 + [200], status
+        assert (results[8]["value"], results[9]["item"]["value"]) == ("5", "1")
+        for operation, result in zip(operations, results):
+            path = "/v1/tables/{table}/items/{key}?format=envelope".format(**operation)
+            version = server.must("GET", path)["version"]
+            assert result.get("version", version) == version
+    del headers["KVS-Versions"]
+    assert all(
+        "version" in r for r in server.ask("POST", COMMIT, operations, headers)[1]
+    )
