@@ -21,8 +21,8 @@
 /* route_table looks for RESTORE_ARG only there. */
 #define PARAM_IS_LAST(list, index) KVS_STATIC_ASSERT((index) + 1 == list##_COUNT, "it must be last")
 
-/* The choices of `format`, `order`, KVS-Positions, KVS-If-Busy and KVS-Versions. Those of `read` are
- * READ_COMMITTED and so on. */
+/* The choices of `format`, `order`, KVS-Positions, KVS-If-Busy and KVS-Versions. Those of `read`
+ * are READ_COMMITTED and so on. */
 enum item_format { FORMAT_RAW, FORMAT_ENVELOPE };
 enum query_order { ORDER_ASCENDING, ORDER_DESCENDING };
 enum positions { POSITIONS_NONE, POSITIONS_ITEMS, POSITIONS_LOGS };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * R26: the follower's side of the loans with which it answers pages; see replica.h. The leader's side
- * is lead_lend. */
+ * R26: the follower's side of the loans with which it answers pages; see replica.h. The leader's
+ * side is lead_lend. */
 #include "features/transactions/holds.h"
 #include "replica/replica.h"
 

@@ -330,8 +330,8 @@ void lead_altered(struct kvs_task *task);
 
 /* ---- loans.c --------------------------------------------------------------------------------- */
 
-/* R26: whether this server's replica keeps its place in the ISR while the server has a lease, unless
- * its leader removes it. */
+/* R26: whether this server's replica keeps its place in the ISR while the server has a lease,
+ * unless its leader removes it. */
 static inline int placement_allows_loan(const struct map *m, const struct placement *pl)
 {
     int is_in_sync = 0;
@@ -352,8 +352,8 @@ static inline int part_has_loan(const struct part *part, const struct map *m,
            placement_allows_loan(m, pl);
 }
 
-/* Whether a follower may answer a page that meets no change (partition_cursor). In any case, it asks
- * for loans from now on. */
+/* Whether a follower may answer a page that meets no change (partition_cursor). In any case, it
+ * asks for loans from now on. */
 int loan_use(struct part *part, const struct map *m, const struct placement *pl, uint64_t now_ns);
 /* Takes the loan of a response to a fetch that was sent at part->asked_ns. */
 void loan_take(struct part *part, uint16_t loan_ms);

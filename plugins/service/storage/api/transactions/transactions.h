@@ -188,8 +188,8 @@ enum response_kind { RESPONSE_RESULTS = 1, RESPONSE_FAILURE, RESPONSE_LOST };
 
 /* J12: appends the response without the results that are too large to be remembered. */
 void response_abridge(const struct storage *s, struct kvs_slice response, struct kvs_buf *b);
-/* Appends the response with the versions that the first records of its intents have got. If `firsts`
- * is NULL, it leaves those versions out. */
+/* Appends the response with the versions that the first records of its intents have got. If
+ * `firsts` is NULL, it leaves those versions out. */
 void response_fill(struct kvs_slice response, const struct version *firsts, uint32_t count,
                    struct kvs_buf *b);
 /* Sets the response of the request, in the form of its method. */
