@@ -6,7 +6,7 @@
 
 /* Those of earlier runs and of this one. A transaction has at most half as many. */
 #define ENTRIES_MAX       2000u
-#define CHECKED_ITEMS_MAX 15u /* up to this many known items, a read simply checks them all */
+#define CHECKED_ITEMS_MAX 2u  /* up to this many known items, a read simply checks them all */
 #define HELD_PAUSE_MS     20u /* in case a server refuses to let a function wait */
 #define NO_VERSION        "00000000000000000000000000000000"
 

@@ -50,7 +50,7 @@ import { Update } from './update.js';
 import { Item, type Key } from './values.js';
 
 /** Up to this many known items, a read simply checks them all. */
-const CHECKED_ITEMS_MAX = 15;
+const CHECKED_ITEMS_MAX = 2;
 /** In case a server refuses to let a function wait. */
 const HELD_PAUSE_MS = 20;
 /** How long an aborted call waits until its items are released. */

@@ -39,22 +39,24 @@ class Stats:
             return None
         return _AVERAGES.divide(self.sum, self.number_count)
 
-    def _with_group(self, group: Dict[str, Any]) -> Stats:
-        more = group["stats"][0] if group["stats"] else {"count": 0, "sum": 0}
-        is_whole = isinstance(self.sum, int) and isinstance(more["sum"], int)
-        return Stats(
-            self.count + group["count"],
-            self.number_count + more["count"],
-            self.sum + more["sum"]
-            if is_whole
-            else _ARITHMETIC.add(self.sum, more["sum"]),
-            min(_numbers(self.min, more.get("min")), default=None),
-            max(_numbers(self.max, more.get("max")), default=None),
-        )
+
+_NOTHING = Stats()
+_NO_FIGURES: Dict[str, Any] = {"count": 0, "sum": 0}
 
 
-def _numbers(*numbers: Optional[Number]) -> Sequence[Number]:
-    return [number for number in numbers if number is not None]
+def _with_group(total: Stats, group: Dict[str, Any]) -> Stats:
+    more = group["stats"][0] if group["stats"] else _NO_FIGURES
+    is_whole = isinstance(total.sum, int) and isinstance(more["sum"], int)
+    least, most = more.get("min", total.min), more.get("max", total.max)
+    return Stats(
+        total.count + group["count"],
+        total.number_count + more["count"],
+        total.sum + more["sum"]
+        if is_whole
+        else _ARITHMETIC.add(total.sum, more["sum"]),
+        least if total.min is None else min(total.min, least),
+        most if total.max is None else max(total.max, most),
+    )
 
 
 def add_groups(
@@ -71,4 +73,4 @@ def add_groups(
                 "group_by finds both booleans and the numbers 0 or 1, which a dict "
                 "cannot tell apart: leave one kind out with `where`"
             )
-        totals[by] = totals.get(by, Stats())._with_group(group)
+        totals[by] = _with_group(totals.get(by, _NOTHING), group)

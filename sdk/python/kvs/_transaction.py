@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 F = TypeVar("F", bound="BaseTransaction")
 
-CHECKED_ITEMS_MAX = 15  # up to this many known items, a read simply checks them all
+CHECKED_ITEMS_MAX = 2  # up to this many known items, a read simply checks them all
 # If reading ahead gets one of these, the function may no longer need the cause.
 OBSOLETE_STATUSES = (400, 404, 409, 413)
 HELD_PAUSE_SECONDS = 0.02  # in case a server refuses to let a function wait

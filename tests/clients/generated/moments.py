@@ -3,7 +3,7 @@
 
 from servers import Json
 
-CHECKED = 16  # the read that checks this many items is the first to ask for the logs
+CHECKED = 3  # the read that checks this many items is the first to ask for the logs
 ITEM = {"key": "k", "value": "v", "content_type": "text/plain", "version": "1-5"}
 GOT = {"status": 200, "version": "1-5", "item": ITEM}
 

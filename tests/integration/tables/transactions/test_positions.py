@@ -7,7 +7,7 @@ from test_forms import COMMIT, READ, op, start
 
 
 def logs_now(server):
-    checks = [op("check", table, "none", if_absent=True) for table in "ab"]
+    checks = [op("check", table, "none", if_absent=True) for table in "aba"]
     status, results = server.ask("POST", READ, checks, {"KVS-Positions": "logs"})
     assert status == 200 and len(results[0]["logs"]) == 8
     return results[0]["logs"]

@@ -10,7 +10,7 @@
 
 #include "api/transactions/transactions.h"
 
-#define LOGS_PER_OPERATION 8u /* so that asking for the logs costs no more than the checks */
+#define LOGS_PER_OPERATION 8u
 #define LOCATE_MS          250u
 
 #define LOG_FORMAT "\"%" PRIu32 ".%" PRIu32 ".%" PRIu32 "\""
@@ -94,7 +94,8 @@ static void table_ask(struct coordinator *c, const struct map *m, const struct t
 void logs_ask(struct coordinator *c, void (*then)(struct coordinator *c))
 {
     const struct map *m = loop_here(c->route.svc)->map;
-    uint32_t left = LOGS_PER_OPERATION * c->b->count;
+    /* Asking for the logs should cost no more than the checks of the function have so far. */
+    uint64_t left = timing_at_most(c->b->count, LOGS_PER_OPERATION) * c->b->count;
 
     c->logs.then = then;
     c->logs.awaited_count = 1;

@@ -26,7 +26,7 @@ import kvs.client.Options.Name;
  * calls must end before the function does.
  */
 public final class Transaction extends Writes<Transaction> {
-    private static final int CHECKED_ITEMS_MAX = 15; // up to so many, a read checks all known ones
+    private static final int CHECKED_ITEMS_MAX = 2; // up to so many, a read checks all known ones
     private static final long HELD_PAUSE_MS = 20; // in case a server refuses to let a function wait
     // If reading ahead gets one of these, the function may no longer need the cause.
     private static final Set<Integer> OBSOLETE_STATUSES = Set.of(400, 404, 409, 413);
