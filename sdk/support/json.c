@@ -2,10 +2,8 @@
  *
  * Writes JSON directly into a buffer, since most responses are JSON; see kvs/support.h. Text that
  * needs no escapes is copied in one piece. */
-#ifdef __SSE2__
-#include <emmintrin.h>
-#endif
-
+#include "blocks.h"
+#include "kvs/binary.h"
 #include "kvs/support.h"
 
 static const char HEX[] = "0123456789abcdef";
@@ -40,60 +38,58 @@ static inline size_t escape(unsigned char c, char out[6])
     return 6;
 }
 
-#define BLOCK 16u /* number of bytes checked together, with a single vector instruction */
+#define EACH_BYTE(b) (UINT64_C(0x0101010101010101) * (b))
+#define HIGH_BITS    EACH_BYTE(0x80u)
 
-/* Whether these bytes are all ASCII characters that need no escape. */
-static int is_plain(const unsigned char *p, size_t n)
+/* Whether these eight bytes are all ASCII characters that need no escape. A carry or borrow can
+ * only come from a byte that is not. */
+static inline int is_plain(const char *p)
 {
-    unsigned char bad = 0;
+    uint64_t w = kvs_get_u64(p);
+    uint64_t marks = w | (w - EACH_BYTE(0x20u)) | (w + EACH_BYTE(1u)) |
+                     ((w ^ EACH_BYTE(0x22u)) - EACH_BYTE(1u)) |
+                     ((w ^ EACH_BYTE(0x5cu)) - EACH_BYTE(1u));
 
-    for (size_t i = 0; i < n; i++) {
-        unsigned char c = p[i], above = (unsigned char)(c - 0x20);
-
-        bad = (unsigned char)(bad | (above > 0x5e) | (c == '"') | (c == '\\'));
-    }
-    return bad == 0;
+    return (marks & HIGH_BITS) == 0;
 }
 
-/* Counts the bytes at the start that need no escape: either all, or a multiple of the block
- * size. */
-static size_t plain_prefix(struct kvs_slice text)
+/* Counts the bytes at the start that are ASCII and need no escape. Unless that is the whole text, it
+ * may miss the last seven. */
+static inline size_t plain_prefix(struct kvs_slice text)
 {
-    const unsigned char *p = (const unsigned char *)text.ptr;
     size_t i = 0;
 
-    if (text.len == 0) {
-        return 0; /* the pointer of an empty slice may be invalid */
+    if (text.len < 8) {
+        while (i < text.len && (unsigned char)text.ptr[i] < 0x80 &&
+               !needs_escape((unsigned char)text.ptr[i])) {
+            i++;
+        }
+        return i;
     }
-    while (text.len - i >= BLOCK && is_plain(p + i, BLOCK)) {
-        i += BLOCK;
+    for (; text.len - i > 8; i += 8) {
+        if (!is_plain(text.ptr + i)) {
+            return i;
+        }
     }
-    return text.len - i < BLOCK && is_plain(p + i, text.len - i) ? text.len : i;
+    return is_plain(text.ptr + text.len - 8) ? text.len : i;
 }
 
-#ifdef __SSE2__
-/* Writes one block. It reads and may overwrite up to another block beyond. Returns the end. */
-static inline char *block_escape(char *to, const char *p)
+/* Escapes up to one block. Returns the end of what it has written. */
+static char *rest_escape(char *to, struct kvs_slice rest)
 {
-    __m128i x = _mm_loadu_si128((const void *)p);
-    __m128i marks = _mm_cmpeq_epi8(_mm_min_epu8(x, _mm_set1_epi8(0x1f)), x);
-    uint32_t done = 0;
+    char padded[BLOCK_SIZE];
 
-    marks = _mm_or_si128(marks, _mm_cmpeq_epi8(x, _mm_set1_epi8('"')));
-    marks = _mm_or_si128(marks, _mm_cmpeq_epi8(x, _mm_set1_epi8('\\')));
-    marks = _mm_or_si128(marks, _mm_cmpeq_epi8(x, _mm_set1_epi8(0x7f)));
-    for (uint32_t rest = (uint32_t)_mm_movemask_epi8(marks); rest != 0; rest &= rest - 1) {
-        uint32_t at = (uint32_t)__builtin_ctz(rest);
-
-        memcpy(to, p + done, BLOCK);
-        to += at - done;
-        to += escape((unsigned char)p[at], to);
-        done = at + 1;
+    memset(padded, ' ', BLOCK_SIZE);
+    memcpy(padded, rest.ptr, rest.len);
+    if (rest.len < BLOCK_SIZE && kvs__blocks_escape(kvs_slice(padded, BLOCK_SIZE), &to) > 0) {
+        return to - (BLOCK_SIZE - rest.len);
     }
-    memcpy(to, p + done, BLOCK);
-    return to + BLOCK - done;
+    for (const char *p = rest.ptr; p < rest.ptr + rest.len; p++) {
+        *to = *p;
+        to += needs_escape((unsigned char)*p) ? escape((unsigned char)*p, to) : 1;
+    }
+    return to;
 }
-#endif
 
 #define PIECE 512u /* bytes that are escaped at a time; a multiple of the block size */
 
@@ -106,16 +102,15 @@ static void put_escaped(struct kvs_buf *b, struct kvs_slice text, size_t from)
     kvs_buf_append(b, text.ptr, from);
     while (p < end) {
         const char *stop = (size_t)(end - p) > PIECE ? p + PIECE : end;
-        char piece[6 * PIECE + BLOCK], *to = piece;
+        char piece[6 * PIECE + BLOCK_SIZE], *to = piece;
 
-#ifdef __SSE2__
-        for (; p < stop && (size_t)(end - p) >= (size_t)2 * BLOCK; p += BLOCK) {
-            to = block_escape(to, p);
-        }
-#endif
-        for (; p < stop; p++) {
-            *to = *p;
-            to += needs_escape((unsigned char)*p) ? escape((unsigned char)*p, to) : 1;
+        while (p < stop) {
+            size_t len;
+
+            p += kvs__blocks_escape(kvs_slice(p, (size_t)(stop - p)), &to);
+            len = stop - p < BLOCK_SIZE ? (size_t)(stop - p) : BLOCK_SIZE;
+            to = len > 0 ? rest_escape(to, kvs_slice(p, len)) : to;
+            p += len;
         }
         kvs_buf_append(b, piece, (size_t)(to - piece));
     }
@@ -220,10 +215,31 @@ static size_t utf8_sequence(const unsigned char *p, size_t n)
     return len;
 }
 
+/* Returns how many bytes at the start are known to be ASCII. It reads 32 at a time, so that most
+ * texts take few branches. */
+static size_t ascii_prefix(struct kvs_slice text)
+{
+    const size_t step = 32;
+    size_t done = 0;
+
+    while (text.len >= step && done < text.len) {
+        size_t end = text.len - done < step ? text.len : done + step;
+        const char *p = text.ptr + end - step;
+        uint64_t bits =
+            kvs_get_u64(p) | kvs_get_u64(p + 8) | kvs_get_u64(p + 16) | kvs_get_u64(p + 24);
+
+        if ((bits & HIGH_BITS) != 0) {
+            break;
+        }
+        done = end;
+    }
+    return done;
+}
+
 int kvs_utf8_valid(struct kvs_slice text)
 {
     const unsigned char *p = (const unsigned char *)text.ptr;
-    size_t i = 0;
+    size_t i = ascii_prefix(text);
 
     while (i < text.len) {
         uint64_t word;
@@ -231,7 +247,7 @@ int kvs_utf8_valid(struct kvs_slice text)
 
         if (text.len - i >= 8) {
             memcpy(&word, p + i, 8);
-            if ((word & 0x8080808080808080u) == 0) {
+            if ((word & HIGH_BITS) == 0) {
                 i += 8;
                 continue;
             }
@@ -254,7 +270,7 @@ static const char BASE64[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 void kvs_base64(struct kvs_buf *b, struct kvs_slice bytes)
 {
     const unsigned char *p = (const unsigned char *)bytes.ptr;
-    size_t len = bytes.len;
+    size_t len = bytes.len, done;
     char *at;
 
     if (len == 0 || len > SIZE_MAX / 2) {
@@ -266,7 +282,9 @@ void kvs_base64(struct kvs_buf *b, struct kvs_slice bytes)
         return;
     }
     b->len += (len + 2) / 3 * 4;
-    for (; len >= 3; len -= 3, p += 3) {
+    done = kvs__blocks_to_base64(bytes, &at);
+    p += done;
+    for (len -= done; len >= 3; len -= 3, p += 3) {
         *at++ = BASE64[p[0] >> 2];
         *at++ = BASE64[(p[0] & 3) << 4 | p[1] >> 4];
         *at++ = BASE64[(p[1] & 15) << 2 | p[2] >> 6];
@@ -306,7 +324,7 @@ int kvs_base64_decode(struct kvs_slice text, void *dst, size_t dst_size, size_t 
 {
     const unsigned char *p = (const unsigned char *)text.ptr;
     unsigned char *out = (unsigned char *)dst;
-    size_t pad = 0, len;
+    size_t pad = 0, len, done = 0;
     uint32_t word;
 
     if (text.len % 4 != 0) {
@@ -319,7 +337,14 @@ int kvs_base64_decode(struct kvs_slice text, void *dst, size_t dst_size, size_t 
     if (len > dst_size) {
         return KVS_EINVAL;
     }
-    for (size_t whole = len / 3; whole > 0; whole--, p += 4, out += 3) {
+    if (len >= BLOCK_SIZE) {
+        char *to = dst;
+
+        done = kvs__blocks_from_base64(text, &to, to + len) / 4;
+        p += 4 * done;
+        out += 3 * done;
+    }
+    for (size_t whole = len / 3 - done; whole > 0; whole--, p += 4, out += 3) {
         word = base64_word(p);
         if (word >> 24 != 0) {
             return KVS_EINVAL;

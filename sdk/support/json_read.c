@@ -2,10 +2,8 @@
  *
  * Reads JSON without building a tree; see kvs/support.h. */
 #include <string.h>
-#ifdef __SSE2__
-#include <emmintrin.h>
-#endif
 
+#include "blocks.h"
 #include "kvs/method.h"
 #include "kvs/support.h"
 
@@ -18,7 +16,7 @@ static uint8_t class_of(unsigned char c)
 }
 
 #ifdef __SSE2__
-#define BLOCK_SIZE 16
+#define STEP_SIZE BLOCK_SIZE
 
 /* The number of bytes without a special meaning with which a block begins. */
 static inline int plain_count(const char *p)
@@ -31,7 +29,7 @@ static inline int plain_count(const char *p)
     return __builtin_ctz((unsigned)_mm_movemask_epi8(marks) | 1u << BLOCK_SIZE);
 }
 #else
-#define BLOCK_SIZE   8
+#define STEP_SIZE    8
 #define EACH_BYTE(b) (0x0101010101010101ull * (b))
 #define IS_ZERO(w)   (((w)-EACH_BYTE(1)) & ~(w))
 
@@ -43,14 +41,14 @@ static inline int plain_count(const char *p)
         (w - EACH_BYTE(0x20u)) | w | IS_ZERO(w ^ EACH_BYTE(0x22u)) | IS_ZERO(w ^ EACH_BYTE(0x5cu));
 
     marks &= EACH_BYTE(0x80u);
-    return marks == 0 ? BLOCK_SIZE : __builtin_ctzll(marks) / 8;
+    return marks == 0 ? STEP_SIZE : __builtin_ctzll(marks) / 8;
 }
 #endif
 
 /* Skips bytes that have no special meaning, except near the end. */
 static inline const char *skip_plain(const char *p, const char *end)
 {
-    for (int n = BLOCK_SIZE; n == BLOCK_SIZE && end - p >= BLOCK_SIZE; p += n) {
+    for (int n = STEP_SIZE; n == STEP_SIZE && end - p >= STEP_SIZE; p += n) {
         n = plain_count(p);
     }
     return p;
@@ -125,10 +123,13 @@ static size_t escape_decode(const char *p, const char *end, int is_document, cha
                             size_t *ret_len)
 {
     static const char FROM[] = "\"\\/bfnrt", TO[] = "\"\\/\b\f\n\r\t";
-    const char *found = p < end && *p != '\0' ? strchr(FROM, *p) : NULL;
+    const char *found = FROM;
     uint32_t c;
     size_t used;
 
+    if (p == end || *p != '"') {
+        found = p < end && *p != '\0' ? strchr(FROM, *p) : NULL;
+    }
     if (found != NULL) {
         *to = TO[found - FROM];
         *ret_len = 1;
@@ -142,59 +143,22 @@ static size_t escape_decode(const char *p, const char *end, int is_document, cha
 }
 
 #ifdef __SSE2__
-/* A document within a string has an escaped quote every few bytes. If a block has no other special
- * bytes, this returns a bit for each backslash, and otherwise ODD. It reads one byte beyond. */
-#define ODD UINT32_MAX
-
-static inline uint32_t quotes_find(const char *p)
-{
-    __m128i bytes = _mm_loadu_si128((const void *)p), quote = _mm_set1_epi8('"');
-    uint32_t slashes = (uint32_t)_mm_movemask_epi8(_mm_cmpeq_epi8(bytes, _mm_set1_epi8('\\')));
-    uint32_t quotes = (uint32_t)_mm_movemask_epi8(_mm_cmpeq_epi8(bytes, quote));
-
-    quotes |= (slashes >> (BLOCK_SIZE - 1) & (p[BLOCK_SIZE] == '"')) << BLOCK_SIZE;
-    if (_mm_movemask_epi8(_mm_cmplt_epi8(bytes, _mm_set1_epi8(' '))) != 0) {
-        return ODD;
-    }
-    return quotes == slashes << 1 ? slashes : ODD;
-}
-
-/* Skips such blocks, and notes whether they had escapes. */
+/* Skips blocks whose only special bytes are escaped quotes, and notes whether they had any. */
 static inline const char *skip_quotes(const char *p, const char *end, int *escapes)
 {
     for (uint32_t slashes; end - p > BLOCK_SIZE && (slashes = quotes_find(p)) != ODD;) {
+        __m128i bytes = _mm_loadu_si128((const void *)p);
+
+        if (_mm_movemask_epi8(_mm_cmplt_epi8(bytes, _mm_set1_epi8(' '))) != 0) {
+            break; /* a control character, or a byte that is not ASCII */
+        }
         *escapes |= slashes != 0;
         p += BLOCK_SIZE + (slashes >> (BLOCK_SIZE - 1));
     }
     return p;
 }
-
-/* Decodes them while there is room. Advances *at, and returns the number of bytes written. */
-static inline size_t unescape_quotes(const char **at, const char *close, char *to, size_t size)
-{
-    const char *p = *at;
-    size_t n = 0;
-
-    for (uint32_t slashes; close - p > (ptrdiff_t)2 * BLOCK_SIZE &&
-                           size - n > (size_t)2 * BLOCK_SIZE &&
-                           (slashes = quotes_find(p)) != ODD;) {
-        uint32_t len = BLOCK_SIZE + (slashes >> (BLOCK_SIZE - 1)), dropped = 0;
-
-        memcpy(to + n, p, BLOCK_SIZE);
-        for (; slashes != 0; slashes &= slashes - 1) {
-            uint32_t slash = (uint32_t)__builtin_ctz(slashes);
-
-            memcpy(to + n + (slash - dropped++), p + slash + 1, BLOCK_SIZE);
-        }
-        n += len - dropped;
-        p += len;
-    }
-    *at = p;
-    return n;
-}
 #else
-#define skip_quotes(p, end, escapes)         (p)
-#define unescape_quotes(at, close, to, size) 0
+#define skip_quotes(p, end, escapes) (p)
 #endif
 
 /* Decodes the text between the quotes into to[size]. *ret_len is the whole length, even if the text
@@ -210,7 +174,10 @@ static const char *unescape(const char *p, const char *close, int is_document, c
         char decoded[4];
 
         if (n < size) {
-            n += unescape_quotes(&p, close, to + n, size - n);
+            char *at = to + n;
+
+            p += kvs__blocks_unescape(kvs_slice(p, (size_t)(close - p)), &at, to + size);
+            n = (size_t)(at - to);
         }
         esc = memchr(p, '\\', (size_t)(close - p));
         plain = (size_t)((esc == NULL ? close : esc) - p);

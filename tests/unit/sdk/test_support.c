@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The support library: codes, numbers, JSON text, percent-encoding, checksums, batches. */
+#include <ctype.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -166,6 +167,95 @@ static void test_json__escapes_anywhere__come_back(void **state)
         assert_true(kvs_slice_eq(kvs_slice(back, back_len), kvs_slice(text, len)));
     }
     kvs_buf_fini(&b);
+}
+
+static uint32_t random_next(uint32_t *state)
+{
+    *state = *state * 1103515245u + 12345u;
+    return *state >> 16;
+}
+
+/* The model is the concatenation of what each character gives alone, which takes no block. */
+static void test_json__any_text__is_escaped_like_its_characters(void **state)
+{
+    static const char *const ALONE[][2] = {
+        {"\"", "\\\""},      {"\\", "\\\\"},      {"\n", "\\n"},       {"\t", "\\t"},
+        {"\r", "\\r"},       {"\b", "\\b"},       {"\f", "\\f"},       {"\xc3\xa9", "\xc3\xa9"},
+        {" ", " "},          {"~", "~"},          {"\x0b", "\\u000b"}, {"\x18", "\\u0018"},
+        {"\x1f", "\\u001f"}, {"\x7f", "\\u007f"},
+    };
+    struct kvs_buf text, wanted, got;
+    uint32_t random = 1;
+
+    kvs_buf_init(&text, kvs_mock_host(*state), &TAG);
+    wanted = got = text;
+    for (uint32_t round = 0; round < 5000; round++) {
+        uint32_t kinds = 1 + random_next(&random) % KVS_ARRAY_COUNT(ALONE);
+        uint32_t rarity = 1 + random_next(&random) % (round % 2 == 0 ? 3 : 60);
+        char back[1400];
+        size_t len;
+
+        kvs_buf_clear(&text);
+        kvs_buf_clear(&wanted);
+        kvs_buf_clear(&got);
+        for (uint32_t n = 1 + round % (round % 7 == 0 ? 700 : 70); n > 0; n--) {
+            const char *const *pair = ALONE[random_next(&random) % kinds];
+            const char letter[] = {(char)('a' + n % 26), '\0'};
+            int is_odd = random_next(&random) % rarity == 0;
+
+            kvs_buf_append_str(&text, is_odd ? pair[0] : letter);
+            kvs_buf_append_str(&wanted, is_odd ? pair[1] : letter);
+        }
+        kvs_json_bytes(&got, kvs_buf_slice(&text));
+        assert_int_equal(got.len, wanted.len + 2);
+        assert_memory_equal(got.ptr + 1, wanted.ptr, wanted.len);
+        assert_int_equal(kvs_json_unescape(kvs_buf_slice(&wanted), back, sizeof back, &len), 0);
+        assert_true(kvs_slice_eq(kvs_slice(back, len), kvs_buf_slice(&text)));
+        text.ptr[random_next(&random) % text.len] = '\xff';
+        assert_false(kvs_utf8_valid(kvs_buf_slice(&text)));
+    }
+    kvs_buf_fini(&text);
+    kvs_buf_fini(&wanted);
+    kvs_buf_fini(&got);
+}
+
+/* Long texts are converted by blocks, and three bytes alone are not. */
+static void test_base64__long_texts__agree_with_their_pieces(void **state)
+{
+    struct kvs_buf whole, pieces;
+    uint32_t random = 1;
+    char bytes[200];
+    size_t len;
+
+    kvs_buf_init(&whole, kvs_mock_host(*state), &TAG);
+    pieces = whole;
+    for (size_t n = 1; n <= sizeof bytes; n++) {
+        char *exact = test_malloc(n); /* cmocka notices a write beyond it */
+
+        kvs_buf_clear(&whole);
+        kvs_buf_clear(&pieces);
+        for (size_t i = 0; i < n; i++) {
+            bytes[i] = (char)random_next(&random);
+        }
+        for (size_t i = 0; i < n; i += 3) {
+            kvs_base64(&pieces, kvs_slice(bytes + i, n - i < 3 ? n - i : 3));
+        }
+        kvs_base64(&whole, kvs_slice(bytes, n));
+        assert_true(kvs_slice_eq(kvs_buf_slice(&whole), kvs_buf_slice(&pieces)));
+        assert_int_equal(kvs_base64_decode(kvs_buf_slice(&whole), exact, n, &len), 0);
+        assert_true(kvs_slice_eq(kvs_slice(exact, len), kvs_slice(bytes, n)));
+        test_free(exact);
+    }
+    for (int c = 0; c < 256; c++) {
+        int is_valid = isalnum(c) || c == '+' || c == '/';
+
+        whole.ptr[c % 64] = (char)c;
+        assert_int_equal(kvs_base64_decode(kvs_buf_slice(&whole), bytes, sizeof bytes, &len),
+                         is_valid ? 0 : KVS_EINVAL);
+        whole.ptr[c % 64] = 'A';
+    }
+    kvs_buf_fini(&whole);
+    kvs_buf_fini(&pieces);
 }
 
 /* JSON strings are escaped as RFC 8259 requires. Bytes that are not UTF-8 become base64. */
@@ -581,6 +671,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_json__odd_bytes__escaped_or_base64, make_host,
                                         free_host),
         cmocka_unit_test_setup_teardown(test_json__escapes_anywhere__come_back, make_host,
+                                        free_host),
+        cmocka_unit_test_setup_teardown(test_json__any_text__is_escaped_like_its_characters,
+                                        make_host, free_host),
+        cmocka_unit_test_setup_teardown(test_base64__long_texts__agree_with_their_pieces, make_host,
                                         free_host),
         cmocka_unit_test_setup_teardown(test_base64__all_lengths__round_trip, make_host, free_host),
         cmocka_unit_test_setup_teardown(test_buf__nothing_wanted_of_nothing__is_room, make_host,
