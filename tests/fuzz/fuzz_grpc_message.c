@@ -116,14 +116,14 @@ static void on_request(const struct rpc *rpc, struct kvs_slice bytes)
     kvs_arena_fini(&arena);
 }
 
-static void on_answer(const struct rpc *rpc, struct kvs_slice text)
+static void on_answer(const struct rpc *rpc, struct json_response response)
 {
     struct kvs_arena arena;
     struct kvs_buf b;
 
     kvs_arena_init(&arena, host, NULL, 0);
     kvs_buf_init(&b, host, &grpc_memory);
-    if (json_to_message(text, rpc->reply, rpc->list, &arena, &b) == 0) {
+    if (json_to_message(response, rpc->reply, rpc->list, &arena, &b) == 0) {
         ProtobufCMessage *m =
             protobuf_c_message_unpack(rpc->reply, NULL, b.len, (const uint8_t *)b.ptr);
 
@@ -149,7 +149,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (const struct rpc *rpc = RPCS; size > 0 && rpc->path != NULL; rpc++) {
         if (rpc->request != NULL && wanted-- == 0) {
             on_request(rpc, kvs_slice(data + 1, size - 1));
-            on_answer(rpc, kvs_slice(data + 1, size - 1));
+            on_answer(rpc, (struct json_response){kvs_slice(data + 1, size - 1), 0});
+            on_answer(rpc, (struct json_response){kvs_slice(data + 1, size - 1), 1});
             break;
         }
     }

@@ -84,6 +84,18 @@ static const void *unpacked(struct stream *st)
     return st->message;
 }
 
+/* The lean form of a selection would lack the content type and the index entries of its item. */
+struct kvs_slice documents_page_param(struct kvs_request *req, const char *name, uint32_t nth)
+{
+    const struct stream *st = req->transport_data;
+    const Kvs__V1__PageRequest *page = (const void *)st->message;
+
+    if (nth == 0 && page->select[0] == '\0' && strcmp(name, "Accept") == 0) {
+        return kvs_slice_str(KVS_MEDIA_LEAN);
+    }
+    return field_param(req, name, nth);
+}
+
 void documents_page_serve(struct stream *st)
 {
     const Kvs__V1__PageRequest *page = unpacked(st);

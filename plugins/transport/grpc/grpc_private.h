@@ -513,6 +513,7 @@ param_fn field_param, page_param, watch_param, changes_param;
 
 /* ---- documents.c ----------------------------------------------------------------------------- */
 
+struct kvs_slice documents_page_param(struct kvs_request *req, const char *name, uint32_t nth);
 void documents_page_serve(struct stream *st);
 void documents_live_serve(struct stream *st);
 void documents_read_serve(struct stream *st);
@@ -563,11 +564,26 @@ int message_is_map(const ProtobufCFieldDescriptor *f);
 size_t message_enum_prefix(const ProtobufCEnumDescriptor *d);
 /* Writes a field of a message as JSON. */
 void message_json(struct kvs_buf *b, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f);
-/* from_json.c. Converts JSON into the bytes of a message. If `list` is set, the JSON is an array,
- * which becomes the repeated field of that name. Returns 0, KVS_EINVAL if it is not JSON, or
- * KVS_ENOMEM. */
-int json_to_message(struct kvs_slice text, const ProtobufCMessageDescriptor *d, const char *list,
-                    struct kvs_arena *arena, struct kvs_buf *b);
+
+/* ---- from_json.c ----------------------------------------------------------------------------- */
+
+struct json_response {
+    struct kvs_slice body;
+    uint32_t is_lean; /* the body has the lean form of sdk/client/protocol.md */
+};
+
+struct json_page {
+    uint32_t item_count;
+    struct kvs_slice previous, next; /* the cursors; ptr is NULL if there is none */
+};
+
+/* Converts JSON into the bytes of a message. If `list` is set, the JSON is an array, which becomes
+ * the repeated field of that name. Returns 0, KVS_EINVAL if it is not JSON, or KVS_ENOMEM. */
+int json_to_message(struct json_response response, const ProtobufCMessageDescriptor *d,
+                    const char *list, struct kvs_arena *arena, struct kvs_buf *b);
+/* Converts each item of a page into a message with its framing, and returns the same codes. */
+int json_to_items(struct json_response response, const ProtobufCMessageDescriptor *d,
+                  struct kvs_arena *arena, struct kvs_buf *b, struct json_page *ret);
 
 /* ---- peer.c ---------------------------------------------------------------------------------- */
 

@@ -271,15 +271,25 @@ void unary_serve(struct stream *st)
     }
 }
 
+/* Also makes room for the reply, which has about the same size. */
+static struct json_response response_take(struct stream *st)
+{
+    const struct kvs_response *r = &st->req.response;
+
+    (void)kvs_buf_reserve(&st->out, r->body.len); /* the conversion notices a failure */
+    return (struct json_response){r->body, r->content_type != NULL &&
+                                               strcmp(r->content_type, KVS_MEDIA_LEAN) == 0};
+}
+
 /* Appends a JSON body as fields of the reply. The memory for parsing is freed immediately, because
  * it may take long until the client has read the reply. */
-static int put_json(struct stream *st, struct kvs_slice json, const char *list)
+static int put_json(struct stream *st, const char *list)
 {
     struct kvs_arena arena;
     int rc;
 
     kvs_arena_init(&arena, st->hub->grpc->host, NULL, 0);
-    rc = json_to_message(json, st->rpc->reply, list, &arena, &st->out);
+    rc = json_to_message(response_take(st), st->rpc->reply, list, &arena, &st->out);
     rc = kvs_arena_failed(&arena) ? KVS_ENOMEM : rc;
     kvs_arena_fini(&arena);
     return rc;
@@ -359,7 +369,7 @@ void unary_answer(struct stream *st)
     if (st->rpc->value != NULL) {
         put_value(st);
     } else if (r->body.len > 0) {
-        rc = put_json(st, r->body, st->rpc->list);
+        rc = put_json(st, st->rpc->list);
         if (st->rpc->has_headers) {
             reply_headers(st, &st->out);
         }
@@ -397,7 +407,7 @@ struct kvs_slice page_param(struct kvs_request *req, const char *name, uint32_t 
         return kvs_slice(NULL, 0);
     }
     if (strcmp(name, "Accept") == 0) {
-        return kvs_slice_str("application/x-ndjson");
+        return kvs_slice_str(KVS_MEDIA_LEAN);
     }
     if (strcmp(name, "max_bytes") == 0) {
         return kvs_slice_str(PAGE_BYTES);
@@ -435,20 +445,14 @@ void pages_more(struct stream *st)
     request_make(st, st->rpc->method);
 }
 
-/* Converts a JSON object into a message, and appends it. */
-static int put_message(struct stream *st, struct kvs_slice json)
-{
-    size_t begin = message_open(&st->out);
-    int rc = put_json(st, json, NULL);
-
-    message_close(&st->out, begin, 0);
-    return rc;
-}
-
 /* Sends the response of the service as a message, after which more will follow. */
 static void send_message(struct stream *st)
 {
-    if (put_message(st, st->req.response.body) == 0 && !st->cursor.failed) {
+    size_t begin = message_open(&st->out);
+    int rc = put_json(st, NULL);
+
+    message_close(&st->out, begin, 0);
+    if (rc == 0 && !st->cursor.failed) {
         stream_send(st);
     } else {
         kvs_buf_clear(&st->out);
@@ -456,42 +460,44 @@ static void send_message(struct stream *st)
     }
 }
 
-/* Appends a message for each line, which is an item in JSON. */
-static int put_items(struct stream *st, struct kvs_slice lines)
+/* If the stream ends with this page, the header becomes a trailer. */
+static void cursor_announce(struct kvs_request *req, const char *header, struct kvs_slice cursor)
 {
-    int rc = 0;
-
-    while (rc == 0 && lines.len > 0) {
-        const char *eol = memchr(lines.ptr, '\n', lines.len);
-        size_t n = eol == NULL ? lines.len : (size_t)(eol - lines.ptr);
-
-        if (n > 0) {
-            rc = put_message(st, kvs_slice(lines.ptr, n));
-            st->count++;
-        }
-        n += eol != NULL;
-        lines = kvs_slice(lines.ptr + n, lines.len - n);
+    if (cursor.ptr != NULL) {
+        kvs_response_header(req, header, kvs_arena_xstrdup(&req->arena, cursor));
     }
-    return rc != 0 ? rc : st->out.failed ? KVS_ENOMEM : 0;
+}
+
+/* Appends a message for each item of a page, and keeps the cursor of the next page. */
+static int put_items(struct stream *st)
+{
+    struct json_page page;
+    struct kvs_arena arena;
+    int rc;
+
+    kvs_arena_init(&arena, st->hub->grpc->host, NULL, 0);
+    rc = json_to_items(response_take(st), st->rpc->reply, &arena, &st->out, &page);
+    st->count += page.item_count;
+    cursor_announce(&st->req, "KVS-Previous", page.previous);
+    cursor_announce(&st->req, "KVS-Next", page.next);
+    kvs_buf_clear(&st->cursor);
+    kvs_buf_append(&st->cursor, page.next.ptr, page.next.len);
+    kvs_arena_fini(&arena);
+    return st->cursor.failed ? KVS_ENOMEM : rc;
 }
 
 void pages_answer(struct stream *st)
 {
-    const struct kvs_response *r = &st->req.response;
-    const char *next = r->status >= 400 ? NULL : header_of(r, "KVS-Next");
-
-    if (r->status >= 400) {
+    if (st->req.response.status >= 400) {
         stream_end_problem(st);
         return;
     }
-    if (put_items(st, r->body) != 0) {
+    if (put_items(st) != 0) {
         kvs_buf_clear(&st->out);
         stream_end(st, GRPC_INTERNAL, CANNOT_WRITE);
         return;
     }
-    kvs_buf_clear(&st->cursor);
-    kvs_buf_append_str(&st->cursor, next == NULL ? "" : next);
-    if (next == NULL || (st->limit != 0 && st->count >= st->limit)) {
+    if (st->cursor.len == 0 || (st->limit != 0 && st->count >= st->limit)) {
         stream_end_well(st); /* with the header KVS-Next, if there is more */
     } else {
         stream_send(st);

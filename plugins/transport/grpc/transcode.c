@@ -378,9 +378,14 @@ int message_is_map(const ProtobufCFieldDescriptor *f)
 
 int field_is_json(const ProtobufCFieldDescriptor *f)
 {
-    static const char *const NAMES[] = {"json", "merge", "patch", "by", NULL};
+    static const char *const NAMES[] = {"json", "merge", "patch", "by"};
 
-    return f->type == PROTOBUF_C_TYPE_STRING && kvs_word_index(kvs_slice_str(f->name), NAMES) >= 0;
+    for (size_t i = 0; f->type == PROTOBUF_C_TYPE_STRING && i < KVS_ARRAY_COUNT(NAMES); i++) {
+        if (f->name[0] == NAMES[i][0] && strcmp(f->name, NAMES[i]) == 0) {
+            return 1;
+        }
+    }
+    return 0;
 }
 
 int text_is_json(struct kvs_slice text, struct kvs_json_reader *ret_reader)

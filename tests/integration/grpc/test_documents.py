@@ -2,6 +2,7 @@
 """The service Documents: pages, reads, patches and conditions. Also what the other services show of
 compound indexes and failed conditions."""
 import json
+import random
 
 import pytest
 
@@ -71,6 +72,41 @@ def test_pages_of_a_list(c):
         c.unary(PAGE, table="desk", keys_only=True).items[0].WhichOneof("payload")
         is None
     )
+
+
+def test_pages_and_streams_have_the_items_of_gets(c):
+    """Gets come from the service as JSON, and the others in the lean form."""
+    rng = random.Random(1)
+    values = [
+        (b"", ""),
+        (b'{"assignee":"\\u00e9","size":1}', "application/json"),
+        (b"7", "application/json; charset=utf-8"),
+        (b'line\n"two"', "text/plain"),
+        (rng.randbytes(100_000), "image/png"),
+    ]
+    puts = {}
+    for _ in range(80):
+        key = b"x" + rng.choice([b"", b"\xff", b'"\n']) + b"%d" % rng.getrandbits(40)
+        value, content_type = rng.choice(values)
+        puts[key.ljust(rng.choice([1, 1024]), b"k")] = dict(
+            partition_key=rng.choice([b"", b"ann", b"\xfe"]),
+            value=value,
+            content_type=content_type,
+            ttl=rng.choice(["", "1h"]),
+        )
+    write(c, *(dict(op="OP_PUT", key=key, **put) for key, put in puts.items()))
+    gets = [dict(key=k, partition_key=puts[k]["partition_key"]) for k in sorted(puts)]
+    wanted = [r.item for r in c.unary(READ, table="desk", gets=gets).results]
+    assert [item.value for item in wanted] == [puts[k]["value"] for k in sorted(puts)]
+    for keys_only in False, True:
+        for item in wanted if keys_only else ():
+            item.ClearField("value")
+        asked = dict(prefix=b"x", keys_only=keys_only)
+        assert [i for p in pages(c, limit=9, **asked) for i in p.items] == wanted
+        listed = c.stream("kvs.v1.Items/List", table="desk", **asked)
+        assert [item.SerializeToString() for item in listed] == [
+            item.SerializeToString() for item in wanted
+        ]
 
 
 def test_pages_of_a_compound_index(c):
