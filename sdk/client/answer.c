@@ -192,6 +192,8 @@ static int item_member(struct record *rec, struct answer *a, struct kvs_item *it
         item->version = record_text(rec, v->text);
     } else if (v->type == KVS_JSON_STRING && kvs_slice_eq_str(name, "content_type")) {
         item->content_type = content_type_keep(rec, v->text);
+    } else if (item->change != 0 && kvs_slice_eq_str(name, "previous_lost")) {
+        item->previous_lost = v->type == KVS_JSON_TRUE;
     }
     return 0;
 }

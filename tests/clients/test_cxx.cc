@@ -79,4 +79,10 @@ int main()
     same("16", std::to_string(first.transaction.size()));
     same("2", std::to_string(first.transaction_changes));
     same(first.transaction, (++change)->transaction);
+
+    kvs_item removed{};
+    removed.change = KVS_CHANGE_DELETE;
+    removed.previous_lost = 1;
+    same("1", std::to_string(kvs::item_of(removed).previous_lost));
+    same("0", std::to_string(first.previous_lost));
 }

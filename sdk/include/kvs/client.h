@@ -143,7 +143,7 @@ struct kvs_item {
     struct kvs_slice key, partition_key; /* for lists and batches */
     /* ptr is NULL if it was not requested. With `select`, JSON with the selected members. The
      * change of a delete or an expiry has the removed value if its table has keep_previous, unless
-     * the server could not keep it. */
+     * previous_lost is set. */
     struct kvs_slice value;
     const char *content_type; /* or NULL */
     const char *version;      /* identifies the write that created it, such as "3-1042"; or NULL */
@@ -163,6 +163,9 @@ struct kvs_item {
         __extension__ struct {
             const char *transaction;
             uint32_t transaction_changes;
+            /* For kvs_watch: 1 if the table has keep_previous, but the server could not keep the
+             * removed value, as when its disk was full. */
+            uint32_t previous_lost;
         };
         uint64_t reserved[2]; /* so that the size is the same on all machines */
     };

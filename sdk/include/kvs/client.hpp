@@ -113,6 +113,7 @@ struct item {
     std::string id = {}, sort = {}; // for table::live; see kvs_item
     std::string transaction = {};   // for table::watch; see kvs_item
     std::uint32_t transaction_changes = 0;
+    bool previous_lost = false; // for table::watch; see kvs_item
 };
 
 inline const char *name_of(kvs_change change)
@@ -335,6 +336,7 @@ inline item item_of(const kvs_item &i)
     if (i.change >= KVS_CHANGE_PUT && i.change <= KVS_CHANGE_COPIED) {
         out.transaction = text(i.transaction);
         out.transaction_changes = i.transaction_changes;
+        out.previous_lost = i.previous_lost != 0;
     } else {
         out.id = text(i.id);
         out.sort = text(i.sort);

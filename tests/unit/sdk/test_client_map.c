@@ -279,6 +279,25 @@ static struct answer as_json(const char *text)
     return (struct answer){.json = kvs_slice_str(text)};
 }
 
+/* The mark shares its room with the transaction of the change. */
+static void test_answer__changes__say_that_a_value_was_lost(void **state)
+{
+    struct record *rec = record_new();
+
+    (void)state;
+    assert_int_equal(
+        answer_page(rec, as_json("{\"changes\":["
+                                 "{\"kind\":\"delete\",\"key\":\"a\",\"previous_lost\":true,"
+                                 "\"transaction\":{\"id\":\"7\",\"changes\":2}},"
+                                 "{\"kind\":\"delete\",\"key\":\"b\"}],\"next\":\"n\"}")),
+        0);
+    assert_int_equal(rec->r.items[0].previous_lost, 1);
+    assert_int_equal(rec->r.items[0].transaction_changes, 2);
+    assert_null(rec->r.items[0].value.ptr);
+    assert_int_equal(rec->r.items[1].previous_lost, 0);
+    kvs_result_free(&rec->r);
+}
+
 /* A page with binary keys and values, absent and empty values, and unknown members. */
 static void test_answer__page__items(void **state)
 {
@@ -350,6 +369,7 @@ int main(void)
         CASE(test_map__endpoints__forms),
         cmocka_unit_test(test_keys__of_one_client__are_serial),
         cmocka_unit_test(test_answer__page__items),
+        cmocka_unit_test(test_answer__changes__say_that_a_value_was_lost),
         cmocka_unit_test(test_answer__lines__results),
     };
 
