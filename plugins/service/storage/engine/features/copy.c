@@ -70,6 +70,7 @@ int partition_copy_begin(struct partition *p, uint64_t offset,
     if (item_walk_reserve(&c->walk) != 0) {
         return KVS_ENOMEM;
     }
+    c->walk.prefetches = 1;
     c->offset = offset;
     c->take = take;
     c->arg = arg;
