@@ -13,9 +13,9 @@
 #define WITH_SSSE3           __attribute__((target("ssse3")))
 #define IF_SSSE3(conversion) (__builtin_cpu_supports("ssse3") ? (conversion) : 0)
 
-static inline __m128i load(const char *p)
+static inline __m128i load(const void *p)
 {
-    return _mm_loadu_si128((const void *)p);
+    return _mm_loadu_si128(p);
 }
 
 static inline __m128i equal(__m128i bytes, char c)
@@ -32,46 +32,53 @@ static inline __m128i between(__m128i bytes, char first, char last)
 
 /* ---- escapes --------------------------------------------------------------------------------- */
 
-/* These tables have a row for each way to mark some of four bytes. MARKED counts the marks. DROP
- * has the places of the other bytes. WIDEN has all four, and the place 8 before each marked one. */
-static const uint8_t MARKED[16] = {0, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4};
-static const uint8_t DROP[16][8] = {
-    {0, 1, 2, 3}, {1, 2, 3}, {0, 2, 3}, {2, 3}, {0, 1, 3}, {1, 3}, {0, 3}, {3},
-    {0, 1, 2},    {1, 2},    {0, 2},    {2},    {0, 1},    {1},    {0},    {0},
-};
-static const uint8_t WIDEN[16][8] = {
-    {0, 1, 2, 3},       {8, 0, 1, 2, 3},       {0, 8, 1, 2, 3},       {8, 0, 8, 1, 2, 3},
-    {0, 1, 8, 2, 3},    {8, 0, 1, 8, 2, 3},    {0, 8, 1, 8, 2, 3},    {8, 0, 8, 1, 8, 2, 3},
-    {0, 1, 2, 8, 3},    {8, 0, 1, 2, 8, 3},    {0, 8, 1, 2, 8, 3},    {8, 0, 8, 1, 2, 8, 3},
-    {0, 1, 8, 2, 8, 3}, {8, 0, 1, 8, 2, 8, 3}, {0, 8, 1, 8, 2, 8, 3}, {8, 0, 8, 1, 8, 2, 8, 3},
-};
+#define HALF 8u
 
-/* Writes the eight bytes that a row of a table names, counted from the place `first`. */
-WITH_SSSE3 static inline void pick(char *to, __m128i bytes, const uint8_t row[8], char first)
+/* There is a row for each way to mark some bytes in half a block. They are computed before main. */
+static uint8_t marked_count[1u << HALF];
+static uint8_t unmarked[1u << HALF][HALF];      /* the places of the other bytes */
+static uint8_t widened[1u << HALF][BLOCK_SIZE]; /* all places, and HALF before each marked one */
+
+__attribute__((constructor)) static void tables_compute(void)
 {
-    __m128i places = _mm_add_epi8(_mm_loadl_epi64((const void *)row), _mm_set1_epi8(first));
+    for (uint32_t marks = 0; marks < 1u << HALF; marks++) {
+        uint8_t count = 0;
+
+        for (uint8_t place = 0; place < HALF; place++) {
+            unmarked[marks][place - count] = place;
+            widened[marks][place + count] = HALF;
+            count += (uint8_t)(marks >> place & 1);
+            widened[marks][place + count] = place;
+        }
+        marked_count[marks] = count;
+    }
+}
+
+static inline uint32_t bits_of(__m128i marks)
+{
+    return (uint32_t)_mm_movemask_epi8(marks);
+}
+
+/* Writes the first half of a block, with a byte of its second half before each marked one. */
+WITH_SSSE3 static inline char *widen(char *to, __m128i bytes, uint8_t marks)
+{
+    _mm_storeu_si128((void *)to, _mm_shuffle_epi8(bytes, load(widened[marks])));
+    return to + HALF + marked_count[marks];
+}
+
+/* Writes the bytes in the first half of a block that are not marked. */
+WITH_SSSE3 static inline char *drop_half(char *to, __m128i bytes, uint8_t marks)
+{
+    __m128i places = _mm_loadl_epi64((const void *)unmarked[marks]);
 
     _mm_storel_epi64((void *)to, _mm_shuffle_epi8(bytes, places));
+    return to + HALF - marked_count[marks];
 }
 
-/* Writes the first eight bytes, with one of the last eight before each marked one. */
-WITH_SSSE3 static inline char *widen(char *to, __m128i bytes, uint32_t marks)
+WITH_SSSE3 static inline char *drop(char *to, __m128i bytes, uint32_t marks)
 {
-    uint32_t low = marks & 15, high = marks >> 4 & 15;
-
-    pick(to, bytes, WIDEN[low], 0);
-    to += 4 + MARKED[low];
-    pick(to, bytes, WIDEN[high], 4);
-    return to + 4 + MARKED[high];
-}
-
-/* Writes those of the four bytes at `first` that are not marked. */
-WITH_SSSE3 static inline char *drop(char *to, __m128i bytes, uint32_t marks, char first)
-{
-    uint32_t own = marks >> first & 15;
-
-    pick(to, bytes, DROP[own], first);
-    return to + 4 - MARKED[own];
+    to = drop_half(to, bytes, (uint8_t)marks);
+    return drop_half(to, _mm_srli_si128(bytes, HALF), (uint8_t)(marks >> HALF));
 }
 
 WITH_SSSE3 static size_t escape(struct kvs_slice text, char **at)
@@ -88,40 +95,77 @@ WITH_SSSE3 static size_t escape(struct kvs_slice text, char **at)
         uint32_t bits;
 
         bytes = _mm_max_epu8(bytes, _mm_shuffle_epi8(letters, places));
-        if (_mm_movemask_epi8(_mm_or_si128(between(bytes, 0, 0x1f), equal(bytes, 0x7f))) != 0) {
+        if (bits_of(_mm_or_si128(between(bytes, 0, 0x1f), equal(bytes, 0x7f))) != 0) {
             break;
         }
         marks = _mm_or_si128(marks, _mm_or_si128(equal(bytes, '"'), equal(bytes, '\\')));
-        bits = (uint32_t)_mm_movemask_epi8(marks);
-        to = widen(to, _mm_unpacklo_epi64(bytes, slashes), bits);
-        to = widen(to, _mm_unpackhi_epi64(bytes, slashes), bits >> 8);
+        bits = bits_of(marks);
+        to = widen(to, _mm_unpacklo_epi64(bytes, slashes), (uint8_t)bits);
+        to = widen(to, _mm_unpackhi_epi64(bytes, slashes), (uint8_t)(bits >> HALF));
     }
     *at = to;
     return i;
 }
 
-WITH_SSSE3 static size_t unescape(struct kvs_slice text, char **at, const char *to_end)
+#define ALL_BITS ((1u << BLOCK_SIZE) - 1)
+
+/* In the functions below, `cut` is 1 if the previous block has ended with a backslash. */
+
+static size_t skip_quotes(struct kvs_slice text)
 {
-    char *to = *at;
+    uint32_t cut = 0;
     size_t i = 0;
 
-    while (text.len - i > BLOCK_SIZE && to_end - to >= (ptrdiff_t)2 * BLOCK_SIZE) {
-        uint32_t slashes = quotes_find(text.ptr + i), is_cut = slashes >> (BLOCK_SIZE - 1);
+    for (; text.len - i >= BLOCK_SIZE; i += BLOCK_SIZE) {
         __m128i bytes = load(text.ptr + i);
+        uint32_t escaped = bits_of(equal(bytes, '\\')) << 1 | cut;
+        uint32_t odd = (escaped & ALL_BITS) ^ bits_of(equal(bytes, '"'));
 
-        if (slashes == ODD) {
-            break;
+        odd |= bits_of(_mm_cmplt_epi8(bytes, _mm_set1_epi8(' '))); /* from 128 on, it is negative */
+        if (odd != 0) {
+            uint32_t first = (uint32_t)__builtin_ctz(odd);
+
+            return i + first - (escaped >> first & 1);
         }
-        to = drop(to, bytes, slashes, 0);
-        to = drop(to, bytes, slashes, 4);
-        to = drop(to, bytes, slashes, 8);
-        to = drop(to, bytes, slashes, 12);
-        *to = '"'; /* it stays if the block ends between a backslash and its quote */
-        to += is_cut;
-        i += BLOCK_SIZE + is_cut;
+        cut = escaped >> BLOCK_SIZE;
+    }
+    return i - cut;
+}
+
+/* Decodes a block except for its first `done` bytes. Returns 0 if it has another escape. */
+WITH_SSSE3 static inline int block_unescape(const char *p, uint32_t done, uint32_t *cut, char **to)
+{
+    __m128i bytes = load(p);
+    uint32_t slashes = bits_of(equal(bytes, '\\'));
+    uint32_t escaped = slashes >> done << 1 | *cut;
+
+    if ((escaped & ALL_BITS >> done) != bits_of(equal(bytes, '"')) >> done) {
+        return 0;
+    }
+    *to = drop(*to, bytes, slashes | ((1u << done) - 1));
+    *cut = slashes >> (BLOCK_SIZE - 1);
+    return 1;
+}
+
+WITH_SSSE3 static size_t unescape(struct kvs_slice text, char **at, const char *to_end)
+{
+    size_t room = (size_t)(to_end - *at), len = text.len < room ? text.len : room, i = 0;
+    uint32_t cut = 0;
+    char *to = *at;
+
+    while (len - i >= BLOCK_SIZE && block_unescape(text.ptr + i, 0, &cut, &to)) {
+        i += BLOCK_SIZE;
+    }
+    /* The last block ends with the text, so it overlaps the one before. */
+    if (i > 0 && text.len - i < BLOCK_SIZE && to_end - to >= BLOCK_SIZE) {
+        uint32_t done = (uint32_t)(i + BLOCK_SIZE - text.len);
+
+        if (done < BLOCK_SIZE && block_unescape(text.ptr + i - done, done, &cut, &to)) {
+            i = text.len;
+        }
     }
     *at = to;
-    return i;
+    return i - cut;
 }
 
 /* ---- base64 ---------------------------------------------------------------------------------- */
@@ -171,7 +215,7 @@ WITH_SSSE3 static size_t from_base64(struct kvs_slice in, char **at, const char 
         offsets = _mm_or_si128(offsets, offsets_of(text, '0', '9', 52));
         offsets = _mm_or_si128(offsets, offsets_of(text, '+', '+', 62));
         offsets = _mm_or_si128(offsets, offsets_of(text, '/', '/', 63));
-        if (_mm_movemask_epi8(equal(offsets, 0)) != 0) {
+        if (bits_of(equal(offsets, 0)) != 0) {
             break;
         }
         words = _mm_maddubs_epi16(_mm_add_epi8(text, offsets), _mm_set1_epi32(0x01400140));
@@ -190,6 +234,11 @@ WITH_SSSE3 static size_t from_base64(struct kvs_slice in, char **at, const char 
 size_t kvs__blocks_escape(struct kvs_slice text, char **to)
 {
     return IF_SSSE3(escape(text, to));
+}
+
+size_t kvs__blocks_skip_quotes(struct kvs_slice text)
+{
+    return IF_SSSE3(skip_quotes(text));
 }
 
 size_t kvs__blocks_unescape(struct kvs_slice text, char **to, const char *to_end)

@@ -2,6 +2,9 @@
  *
  * Reads JSON without building a tree; see kvs/support.h. */
 #include <string.h>
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
 
 #include "blocks.h"
 #include "kvs/method.h"
@@ -142,25 +145,6 @@ static size_t escape_decode(const char *p, const char *end, int is_document, cha
     return used;
 }
 
-#ifdef __SSE2__
-/* Skips blocks whose only special bytes are escaped quotes, and notes whether they had any. */
-static inline const char *skip_quotes(const char *p, const char *end, int *escapes)
-{
-    for (uint32_t slashes; end - p > BLOCK_SIZE && (slashes = quotes_find(p)) != ODD;) {
-        __m128i bytes = _mm_loadu_si128((const void *)p);
-
-        if (_mm_movemask_epi8(_mm_cmplt_epi8(bytes, _mm_set1_epi8(' '))) != 0) {
-            break; /* a control character, or a byte that is not ASCII */
-        }
-        *escapes |= slashes != 0;
-        p += BLOCK_SIZE + (slashes >> (BLOCK_SIZE - 1));
-    }
-    return p;
-}
-#else
-#define skip_quotes(p, end, escapes) (p)
-#endif
-
 /* Decodes the text between the quotes into to[size]. *ret_len is the whole length, even if the text
  * does not fit. Returns NULL, or the position of an invalid escape. */
 static const char *unescape(const char *p, const char *close, int is_document, char *to,
@@ -178,6 +162,9 @@ static const char *unescape(const char *p, const char *close, int is_document, c
 
             p += kvs__blocks_unescape(kvs_slice(p, (size_t)(close - p)), &at, to + size);
             n = (size_t)(at - to);
+        }
+        if (p == close) {
+            break;
         }
         esc = memchr(p, '\\', (size_t)(close - p));
         plain = (size_t)((esc == NULL ? close : esc) - p);
@@ -245,6 +232,15 @@ int kvs_json_unescape_document(struct kvs_slice raw, char *buf, size_t size, siz
     return unescape_whole(raw, 1, buf, size, ret_len);
 }
 
+/* A string that has had an escape may be a document, which has escaped quotes every few bytes. */
+static inline const char *skip_text(const char *p, const char *end, int has_escapes)
+{
+    if (has_escapes) {
+        p += kvs__blocks_skip_quotes(kvs_slice(p, (size_t)(end - p)));
+    }
+    return skip_plain(p, end);
+}
+
 /* Reads a string that is plain up to p. */
 static __attribute__((noinline)) int string_rest(struct kvs_json_reader *r, const char *p,
                                                  struct kvs_slice *ret)
@@ -252,7 +248,7 @@ static __attribute__((noinline)) int string_rest(struct kvs_json_reader *r, cons
     const char *from = r->at;
     int escapes = 0, high = 0;
 
-    for (; p < r->end; p = skip_plain(skip_quotes(p + 1, r->end, &escapes), r->end)) {
+    for (; p < r->end; p = skip_text(p + 1, r->end, escapes)) {
         uint8_t c = class_of((unsigned char)*p);
 
         if (KVS_LIKELY(c == PLAIN)) {

@@ -192,6 +192,8 @@ static void test_json__any_text__is_escaped_like_its_characters(void **state)
     for (uint32_t round = 0; round < 5000; round++) {
         uint32_t kinds = 1 + random_next(&random) % KVS_ARRAY_COUNT(ALONE);
         uint32_t rarity = 1 + random_next(&random) % (round % 2 == 0 ? 3 : 60);
+        struct kvs_json_reader r;
+        struct kvs_json_value v;
         char back[1400];
         size_t len;
 
@@ -211,6 +213,13 @@ static void test_json__any_text__is_escaped_like_its_characters(void **state)
         assert_memory_equal(got.ptr + 1, wanted.ptr, wanted.len);
         assert_int_equal(kvs_json_unescape(kvs_buf_slice(&wanted), back, sizeof back, &len), 0);
         assert_true(kvs_slice_eq(kvs_slice(back, len), kvs_buf_slice(&text)));
+        kvs_buf_append_str(&got, ",\"another, with \\\" in it\"");
+        kvs_json_begin(&r, kvs_buf_slice(&got), NULL);
+        assert_int_equal(kvs_json_read(&r, &v), 0);
+        assert_true(kvs_slice_eq(v.text, kvs_buf_slice(&wanted)));
+        got.ptr[1 + random_next(&random) % wanted.len] = '\n';
+        kvs_json_begin(&r, kvs_buf_slice(&got), NULL);
+        assert_int_not_equal(kvs_json_read(&r, &v), 0);
         text.ptr[random_next(&random) % text.len] = '\xff';
         assert_false(kvs_utf8_valid(kvs_buf_slice(&text)));
     }
