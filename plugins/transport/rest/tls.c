@@ -102,6 +102,18 @@ static int on_message(gnutls_session_t session, unsigned type, unsigned when, un
     return 0;
 }
 
+/* libmicrohttpd writes the headers of a response as one record, and the body as further ones. Each
+ * would become a packet, and wake the client. Returns MSG_MORE if another record is sure to follow
+ * this one: records are longer than their contents, so the end of the body is never held back. */
+static int more_after(struct connection *c, size_t size)
+{
+    if (!c->is_head_next) {
+        c->body_left -= size < c->body_left ? size : c->body_left;
+    }
+    c->is_head_next = 0;
+    return c->body_left > 0 ? MSG_MORE : 0;
+}
+
 /* Tickets wait for the first response, as in kvs_tls_send. libmicrohttpd creates the session, so
  * GnuTLS cannot be told that. All that it writes from a ticket up to its next read are tickets. */
 static ssize_t push(gnutls_transport_ptr_t to, const void *data, size_t size)
@@ -122,7 +134,7 @@ static ssize_t push(gnutls_transport_ptr_t to, const void *data, size_t size)
         kvs_buf_drop(&c->tickets, (size_t)n);
     }
     kvs_buf_fini(&c->tickets);
-    n = send(c->fd, data, size, MSG_NOSIGNAL);
+    n = send(c->fd, data, size, MSG_NOSIGNAL | more_after(c, size));
     c->server->progress |= n > 0;
     return n;
 }

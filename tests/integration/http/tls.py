@@ -107,6 +107,10 @@ def plain_tls():
     for i in range(5):
         expect(c.ask("PUT", ITEM, large), 204 if i else 201)
         check(expect(c.ask("GET", ITEM), 200).body == large, "a large value has changed")
+    for size in (0, 1, 16383, 16384, 16385, 32768):  # around the size of a record
+        expect(c.ask("PUT", ITEM, large[:size]), 204)
+        expect(c.ask("HEAD", ITEM), 200)
+        check(expect(c.ask("GET", ITEM), 200).body == large[:size], f"a value of {size} bytes has changed")
     c.send(b"".join(wire.request("PUT", ITEM, f"{i}") + wire.request("GET", ITEM)
                     for i in range(50)))
     for i in range(50):
