@@ -62,6 +62,16 @@ static uint64_t due_after(uint64_t ms)
     return ms > UINT64_MAX - now_ms ? UINT64_MAX : now_ms + ms;
 }
 
+/* Waking up is most of what an idle server does. So periodic timers move towards the multiples of
+ * their periods, where they fire together. An interval is never longer than the period, and at most
+ * an eighth shorter. */
+uint64_t kvs__timer_interval_ms(uint64_t now_ms, uint64_t period_ms)
+{
+    uint64_t late_ms = now_ms % period_ms;
+
+    return period_ms - (late_ms < period_ms / 8 ? late_ms : period_ms / 8);
+}
+
 static void on_timer(uv_timer_t *handle)
 {
     struct kvs_timer *t = handle->data;
@@ -69,9 +79,13 @@ static void on_timer(uv_timer_t *handle)
     void *arg = t->arg;
 
     kvs__callback_begins(t->loop);
-    t->due_ms = due_after(t->period_ms);
     if (t->period_ms == 0) {
         kvs__timer_stop(t);
+    } else {
+        uint64_t interval_ms = kvs__timer_interval_ms(uv_now(handle->loop), t->period_ms);
+
+        t->due_ms = due_after(interval_ms);
+        (void)uv_timer_start(handle, on_timer, interval_ms, t->period_ms);
     }
     fn(arg);
     kvs__callback_returned();

@@ -61,6 +61,8 @@ uint32_t kvs__load_of(uint64_t used_percent, uint64_t available_percent);
 
 struct kvs_timer *kvs__timer_start(uint64_t delay_ms, uint64_t period_ms, void (*fn)(void *arg),
                                    void *arg);
+/* The time from one firing of a periodic timer to the next. */
+uint64_t kvs__timer_interval_ms(uint64_t now_ms, uint64_t period_ms);
 void kvs__timer_stop(struct kvs_timer *timer);
 
 int kvs__watch_start(int fd, uint32_t events, void (*fn)(void *arg, uint32_t events), void *arg,

@@ -298,6 +298,25 @@ static void test_sched__timers__fire_as_often_as_asked(void **state)
     assert_int_equal(once, 1);
 }
 
+/* Timers with the same period meet, wherever they begin, and none is ever later than its period. */
+static void test_sched__periodic_timers__meet_without_being_late(void **state)
+{
+    (void)state;
+    for (uint64_t period_ms = 1; period_ms <= 300; period_ms++) {
+        for (uint64_t begin_ms = 0; begin_ms < period_ms; begin_ms++) {
+            uint64_t now_ms = begin_ms;
+
+            for (uint32_t i = 0; i < 16; i++) {
+                uint64_t interval_ms = kvs__timer_interval_ms(now_ms, period_ms);
+
+                assert_in_range(interval_ms, period_ms - period_ms / 8, period_ms);
+                now_ms += interval_ms;
+            }
+            assert_true(period_ms < 8 || now_ms % period_ms == 0);
+        }
+    }
+}
+
 static atomic_int busy;
 
 static void run_again(struct kvs_task *task)
@@ -607,6 +626,7 @@ int main(void)
         cmocka_unit_test(test_sched__run_on__runs_there_and_waits),
         cmocka_unit_test(test_sched__deferred__runs_after_the_event_and_in_order),
         cmocka_unit_test(test_sched__timers__fire_as_often_as_asked),
+        cmocka_unit_test(test_sched__periodic_timers__meet_without_being_late),
         cmocka_unit_test(test_sched__watch__tells_what_can_be_read),
         cmocka_unit_test(test_sched__stuck_loop__is_silent),
         cmocka_unit_test(test_sched__long_round__is_measured),
