@@ -73,19 +73,25 @@ bench_beside() { # FOLDER PEER
     bench_publish "$1" "build/bench-$1.md"
 }
 
-# Installs MongoDB, PostgreSQL and their drivers from conda-forge, unless PEERS names a folder with them.
+# bench_documents FOLDER HEADINGS..: installs MongoDB, PostgreSQL and their drivers from conda-forge, unless PEERS names
+# a folder with them, and writes a table with these further columns.
 bench_documents() {
+    local headings=(what kvs MongoDB PostgreSQL "the best peer divided by kvs" "${@:2}")
     build_profiled --target core/all plugins/all
     if [ -z "${PEERS:-}" ] && [ ! -x build-profiled/documents/bin/mongod ]; then
-        command -v micromamba >/dev/null || { say "documents: skipped, because micromamba is missing"; return; }
+        command -v micromamba >/dev/null || { say "$1: skipped, because micromamba is missing"; return; }
         say "fetching MongoDB and PostgreSQL"
         micromamba create -y -p "$PWD/build-profiled/documents" -c conda-forge python=3.12 mongodb=8 postgresql=18 \
             pymongo psycopg psycopg-c >/dev/null
     fi
-    printf '| what | kvs | MongoDB | PostgreSQL | the best peer divided by kvs |\n|---|---|---|---|---|\n' \
-        >build/bench-documents.md
-    BUILD=$PWD/build-profiled bash tests/bench/documents/run.sh | tee -a build/bench-documents.md
-    bench_publish documents build/bench-documents.md
+    {
+        printf '| %s ' "${headings[@]}"
+        printf '|\n'
+        printf '|---%.0s' "${headings[@]}"
+        printf '|\n'
+    } >"build/bench-$1.md"
+    BUILD=$PWD/build-profiled bash "tests/bench/$1/run.sh" | tee -a "build/bench-$1.md"
+    bench_publish "$1" "build/bench-$1.md"
 }
 
 bench_paced() {
@@ -132,7 +138,7 @@ verb_bench() {
     mkdir -p build # for the tables
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- release speed loops redis cliffs large paced slots ${JSON_MODULE:+json} search documents queries server servers split
+    [ $# -gt 0 ] || set -- release speed loops redis cliffs large paced slots ${JSON_MODULE:+json} search documents replicated queries server servers split
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;
@@ -140,7 +146,8 @@ verb_bench() {
             loops) bench_loops; continue ;;
             redis) bench_versus redis redis; continue ;;
             paced) bench_paced; continue ;;
-            documents) bench_documents; continue ;;
+            documents) bench_documents documents; continue ;;
+            replicated) bench_documents replicated "wait: kvs" MongoDB PostgreSQL ratio; continue ;;
             json) bench_beside json valkey-json; continue ;;
             cliffs) bench_beside cliffs Valkey; continue ;;
             large) bench_beside large Valkey; continue ;;

@@ -1,135 +1,160 @@
 # SPDX-License-Identifier: MIT
-"""Prints a row for each call of stores.py. All three stores must give the same results.
+"""Prints a line for each row of workload.py. All three stores must give the same results.
 
-compare.py PROGRAMS FOLDER KVS_PID KVS_URL ITEMS RUNS"""
+compare.py PROGRAMS FOLDER KVS_PIDS KVS_URLS ITEMS RUNS
+
+Pids and URLs are separated by commas. The peers get as many servers as kvs has."""
 from __future__ import annotations
 
 import sys
 import time
-from contextlib import ExitStack, suppress
-from itertools import count
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from operator import itemgetter
-from pathlib import Path
-from random import Random
 from statistics import median
-from typing import Any, Callable
+from typing import Any, Callable, NamedTuple, Sequence
 
-from stores import Kvs, Mongo, Order, Postgres
+from servers import Servers, start_mongo, start_postgres
+from stores import Kvs, Mongo, Postgres
+from workload import Row, key_of, order_new, rows_of_one, rows_of_several
 
-rng, numbers = Random(1), count()
-WORDS = ["".join(rng.choices("aeiounrstlkm", k=rng.randint(3, 9))) for _ in range(2000)]
-
-
-def key_of(n: int) -> str:
-    return f"{n * 2654435761 % 2**32:08x}"
-
-
-def order_new() -> Order:
-    """It has about 500 bytes."""
-    n = next(numbers)
-    lines = [{"name": " ".join(rng.choices(WORDS, k=3)), "count": 1} for _ in range(4)]
-    return {
-        "_id": key_of(n),
-        "owner": f"owner-{rng.randrange(200)}",
-        "created": 1_800_000_000_000 + n,
-        "note": " ".join(rng.choices(WORDS, k=20)),
-        "to": {"street": " ".join(rng.choices(WORDS, k=2)), "city": rng.choice(WORDS)},
-        "grams": rng.randrange(10_000),
-        "lines": lines,
-        "cents": rng.randrange(10_000),
-        "edits": 0,
-    }
+FULL_ITEMS = 100_000
+CHANGES = 50  # in one turn
+IDLE_SECONDS = 2
 
 
-def seconds_of(pid: int) -> float:
-    """The processor time of a process and of its living children."""
-    total = 0.0
-    for each in [pid, *Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]:
-        with suppress(OSError):
-            total += time.clock_gettime(~int(each) << 3 | 2)
-    return total
+class Turn(NamedTuple):
+    seconds: float  # of the servers' processors, for one call
+    wait: float  # of a client, for one call
+    results: list[Any]
 
 
-def cost_of(store: Any, call: str, arguments: list[Any]) -> tuple[float, list[Any]]:
-    before = seconds_of(store.pid)
-    results = [getattr(store, call)(argument) for argument in arguments]
-    seconds = (seconds_of(store.pid) - before) / len(arguments)
+def turn_of(
+    calls: list[Callable[[Any], Any]], store: Any, arguments: list[Any]
+) -> Turn:
+    """Each of `calls` belongs to another client of the store, and gets a share of the arguments."""
+
+    def share(n: int) -> list[tuple[float, Any]]:
+        done = []
+        for argument in arguments[n :: len(calls)]:
+            began = time.perf_counter()
+            result = calls[n](argument)
+            done.append((time.perf_counter() - began, result))
+        return done
+
+    before = store.servers.seconds()
+    with ThreadPoolExecutor(len(calls)) as threads:
+        shares = list(threads.map(share, range(len(calls))))
+    waits, results = zip(*(pair for pairs in shares for pair in pairs))
+    if results[0] is None or isinstance(results[0], bool):  # they were writes
+        store.catch_up()
+    seconds = store.servers.seconds() - before
     by_key = itemgetter("_id")
-    return seconds, [
-        sorted(r, key=by_key) if isinstance(r, list) else r for r in results
-    ]
+    return Turn(
+        seconds / len(waits),
+        sum(waits) / len(waits),
+        [sorted(r, key=by_key) if isinstance(r, list) else r for r in results],
+    )
 
 
 def shown(seconds: float) -> str:
     return f"{seconds * 1e3:.1f} ms" if seconds >= 1e-3 else f"{seconds * 1e6:.0f} us"
 
 
-def main(programs: str, folder: str, pid: int, url: str, items: int, runs: int) -> None:
-    def any_key() -> str:
-        return key_of(rng.randrange(items))
+def cells(figures: Sequence[float]) -> list[str]:
+    """For kvs, MongoDB and PostgreSQL, which may be missing, and their ratio."""
+    own, *peers = figures
+    missing = [""] * (3 - len(figures))
+    return [*map(shown, figures), *missing, f"{min(peers) / own:.2f}"]
 
-    def any_owner() -> str:
-        return f"owner-{rng.randrange(200)}"
 
-    rows: list[tuple[str, str, int, Callable[[], Any]]] = [
-        ("get one order", "get", 2000, any_key),
-        (
-            "get 100 orders",
-            "get_many",
-            100,
-            lambda: list({any_key() for _ in range(100)}),
-        ),
-        ("the 20 newest orders of an owner, by an index", "newest", 500, any_owner),
-        (
-            "count a tenth of the orders, by an index",
-            "count",
-            50,
-            lambda: rng.randrange(8900, 9100),
-        ),
-        ("sum a field over the orders of an owner", "total", 100, any_owner),
-        ("scan all orders for a city", "in_city", 5, lambda: rng.choice(WORDS)),
-        (
-            "scan all orders for a range of numbers",
-            "heavy",
-            5,
-            lambda: rng.randrange(9985, 9995),
-        ),
-        ("increment a field", "increment", 500, any_key),
-        (
-            "insert 100 orders, with two indexes",
-            "put_many",
-            30,
-            lambda: [order_new() for _ in range(100)],
-        ),
-    ]
-    with ExitStack() as stack:
-        stores: list[Any] = [
-            Kvs(stack, pid, url),
-            Mongo(stack, programs, folder + "/mongo"),
-            Postgres(stack, programs, folder + "/postgres"),
-        ]
-        for at in range(0, items, 1000):
-            orders = [order_new() for _ in range(min(1000, items - at))]
-            for store in stores:
+class Comparison:
+    def __init__(self, stores: list[Any], items: int, runs: int) -> None:
+        self.stores, self.items, self.runs = stores, items, runs
+        self.is_replicated = len(stores[0].servers.pids) > 1
+
+    def load(self) -> None:
+        for store in self.stores:
+            store.create()
+        for at in range(0, self.items, 1000):
+            orders = [order_new() for _ in range(min(1000, self.items - at))]
+            for store in self.stores:
                 store.put_many(orders)
-        for store in stores:
+        for store in self.stores:
+            store.catch_up()
             store.settle()
-        for title, call, repeats, draw in rows:
-            turns = []
-            for _ in range(1 + runs):  # the first turn only warms up
-                arguments = [draw() for _ in range(repeats)]
-                costs, results = zip(*(cost_of(s, call, arguments) for s in stores))
-                assert results[0] == results[1] == results[2], title
-                turns.append(costs)
-            own, *peers = map(median, zip(*turns[1:]))
-            print(
-                f"| {title} |",
-                *(f"{shown(s)} |" for s in (own, *peers)),
-                f"{min(peers) / own:.2f} |",
-                flush=True,
-            )
+
+    def measure(self, row: Row, calls: list[list[Callable[[Any], Any]]]) -> None:
+        """`calls` has those of turn_of for each store that takes part."""
+        repeats = max(
+            row.clients, row.repeats * min(self.items, FULL_ITEMS) // FULL_ITEMS
+        )
+        rounds = []
+        for _ in range(1 + self.runs):  # the first one only warms up
+            arguments = [row.draw() for _ in range(repeats)]
+            turns = [turn_of(c, s, arguments) for c, s in zip(calls, self.stores)]
+            assert all(turn.results == turns[0].results for turn in turns), row.title
+            rounds.append(turns)
+        by_store = list(zip(*rounds[1:]))
+        line = cells([median(turn.seconds for turn in own) for own in by_store])
+        if self.is_replicated:
+            line += cells([median(turn.wait for turn in own) for own in by_store])
+        print("|", " | ".join([row.title, *line]), "|", flush=True)
+
+    def row(self, row: Row) -> None:
+        with ExitStack() as stack:
+            clients = [
+                [store]
+                + [type(store)(stack, store.servers) for _ in range(1, row.clients)]
+                for store in self.stores
+            ]
+            self.measure(row, [[getattr(c, row.call) for c in own] for own in clients])
+        first = [[store.get(key_of(n)) for n in range(10)] for store in self.stores]
+        assert first[0] == first[1] == first[2], row.title
+
+    def changes(self) -> None:
+        def notifier(store: Any) -> Callable[[Any], Any]:
+            changes = store.changes("listener")
+
+            def notify(order: Any) -> None:
+                store.put(order)
+                assert next(changes) == order
+
+            return notify
+
+        title = "insert an order, until a listener has it"
+        row = Row(title, "", CHANGES, lambda: order_new() | {"owner": "listener"})
+        self.measure(row, [[notifier(store)] for store in self.stores[:2]])
+
+    def idle(self) -> None:
+        rounds = []
+        for _ in range(self.runs):
+            before = [store.servers.seconds() for store in self.stores]
+            time.sleep(IDLE_SECONDS)
+            after = [store.servers.seconds() for store in self.stores]
+            rounds.append([(a - b) / IDLE_SECONDS for a, b in zip(after, before)])
+        line = cells(list(map(median, zip(*rounds))))
+        print("| one idle second |", " | ".join(line), "| | | | |", flush=True)
+
+
+def main(programs: str, folder: str, own: Servers, items: int, runs: int) -> None:
+    count = len(own.pids)
+    with ExitStack() as stack:
+        stores = [
+            Kvs(stack, own),
+            Mongo(stack, start_mongo(stack, programs, folder, count)),
+            Postgres(stack, start_postgres(stack, programs, folder, count)),
+        ]
+        comparison = Comparison(stores, items, runs)
+        comparison.load()
+        for row in rows_of_several(items) if count > 1 else rows_of_one(items):
+            comparison.row(row)
+        if count > 1:
+            comparison.idle()
+            comparison.changes()
 
 
 if __name__ == "__main__":
-    programs, folder, pid, url, items, runs = sys.argv[1:]
-    main(programs, folder, int(pid), url, int(items), int(runs))
+    programs, folder, pids, urls, items, runs = sys.argv[1:]
+    own = Servers(urls, list(map(int, pids.split(","))))
+    main(programs, folder, own, int(items), int(runs))

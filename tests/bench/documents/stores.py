@@ -2,42 +2,41 @@
 """The same calls for kvs, MongoDB and PostgreSQL, each through its usual driver."""
 from __future__ import annotations
 
-import os
-import socket
-import subprocess
-import time
 from contextlib import ExitStack
-from typing import Any
+from typing import Any, Iterator
 
 import kvs
 import psycopg
 import pymongo
 from psycopg.types.json import Jsonb
+from servers import Servers
 
 Order = dict[str, Any]
-NOBODY = 65534
+Transfer = tuple[str, str, int]  # the keys of two orders, and a number of cents
 
 
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as s:
-        return int(s.getsockname()[1])
-
-
-def spawn(stack: ExitStack, command: list[str], **options: Any) -> int:
-    quiet = subprocess.DEVNULL
-    process = subprocess.Popen(command, stdout=quiet, stderr=quiet, **options)
-    stack.callback(process.wait)
-    stack.callback(process.terminate)
-    return process.pid
+def transferred(payer: Order, payee: Order, cents: int) -> list[Order]:
+    return [
+        payer | {"cents": payer["cents"] - cents},
+        payee | {"cents": payee["cents"] + cents},
+    ]
 
 
 class Kvs:
-    def __init__(self, stack: ExitStack, pid: int, url: str) -> None:
-        client = stack.enter_context(kvs.connect(url, timeout=120))
-        client.create_table("orders")
-        self.pid, self.t = pid, client.table("orders")
+    def __init__(self, stack: ExitStack, servers: Servers) -> None:
+        self.client = stack.enter_context(kvs.connect(servers.url, timeout=120))
+        self.servers = servers
+        self.t, self.users = self.client.table("orders"), self.client.table("users")
+
+    def create(self) -> None:
+        for name in "orders", "users":
+            self.client.create_table(name, replication_factor=len(self.servers.pids))
         self.t.add_index("inbox", "$.owner,$.created:string,number")
         self.t.add_index("cents", "$.cents:number")
+        self.users.add_index("mail", "$.mail", unique="table")
+
+    def catch_up(self) -> None:
+        """A write is acknowledged only when all replicas have applied it."""
 
     def settle(self) -> None:
         pass
@@ -76,18 +75,65 @@ class Kvs:
     def total(self, owner: str) -> Any:
         return int(self.t.stats("inbox", eq=owner, of="$.cents").sum)
 
+    def put(self, order: Order) -> None:
+        self.t.put(order["_id"], order)
+
+    def register(self, user: Order) -> bool:
+        """Returns whether the mail address was free."""
+        try:
+            self.users.put(user["_id"], user)
+        except kvs.Duplicate:
+            return False
+        return True
+
+    def count_heavy(self, grams: int) -> Any:
+        return self.t.count(where=kvs.where("@.grams > {}", grams))
+
+    def totals(self, member: str) -> Any:
+        groups = self.t.stats(of="$." + member, group_by="$.owner")
+        return {owner: int(stats.sum) for owner, stats in groups.items()}
+
+    def noted(self, pattern: str) -> Any:
+        where = kvs.where("search(@.note, {})", pattern)
+        return [item.value for item in self.t.list(where=where)]
+
+    def transfer(self, transfer: Transfer) -> None:
+        *keys, cents = transfer
+
+        def move(tx: Any) -> None:
+            payer, payee = tx.get_many([(self.t, key) for key in keys])
+            for order in transferred(payer.value, payee.value, cents):
+                tx.put(self.t, order["_id"], order)
+
+        self.client.transaction(move)
+
+    def total_of(self, keys: list[str]) -> Any:
+        return self.client.transaction(
+            lambda tx: sum(tx.get(self.t, key).value["cents"] for key in keys)
+        )
+
+    def changes(self, owner: str) -> Iterator[Order]:
+        snapshots = self.t.live("inbox", eq=owner)
+        next(snapshots)
+        return (change.item.value for now in snapshots for change in now.changes)
+
 
 class Mongo:
-    def __init__(self, stack: ExitStack, programs: str, folder: str) -> None:
-        port = free_port()
-        os.mkdir(folder)
-        command = [programs + "/mongod", "--dbpath", folder, "--nounixsocket"]
-        self.pid = spawn(stack, command + ["--bind_ip=127.0.0.1", f"--port={port}"])
-        url = f"mongodb://127.0.0.1:{port}/?journal=true"
-        self.client: Any = stack.enter_context(pymongo.MongoClient(url))
-        self.t = self.client.bench.orders
+    def __init__(self, stack: ExitStack, servers: Servers) -> None:
+        self.client: Any = stack.enter_context(pymongo.MongoClient(servers.url))
+        self.servers = servers
+        self.t, self.users = self.client.bench.orders, self.client.bench.users
+
+    def create(self) -> None:
         self.t.create_index(["owner", "created"])
         self.t.create_index("cents")
+        self.users.create_index("mail", unique=True)
+
+    def catch_up(self) -> None:
+        if len(self.servers.pids) > 1:
+            everywhere = pymongo.WriteConcern(w=len(self.servers.pids))
+            marks = self.client.bench.marks.with_options(write_concern=everywhere)
+            marks.insert_one({})
 
     def settle(self) -> None:
         self.client.admin.command("fsync")
@@ -120,39 +166,71 @@ class Mongo:
         group = {"$group": {"_id": None, "sum": {"$sum": "$cents"}}}
         return next(self.t.aggregate([{"$match": {"owner": owner}}, group]))["sum"]
 
+    def put(self, order: Order) -> None:
+        self.t.insert_one(order)
+
+    def register(self, user: Order) -> bool:
+        try:
+            self.users.insert_one(user)
+        except pymongo.errors.DuplicateKeyError:
+            return False
+        return True
+
+    def count_heavy(self, grams: int) -> Any:
+        return self.t.count_documents({"grams": {"$gt": grams}})
+
+    def totals(self, member: str) -> Any:
+        group = {"$group": {"_id": "$owner", "sum": {"$sum": "$" + member}}}
+        return {row["_id"]: row["sum"] for row in self.t.aggregate([group])}
+
+    def noted(self, pattern: str) -> Any:
+        return list(self.t.find({"note": {"$regex": pattern}}))
+
+    def transfer(self, transfer: Transfer) -> None:
+        *keys, cents = transfer
+
+        def move(session: Any) -> None:
+            rows = self.t.find({"_id": {"$in": keys}}, session=session)
+            found = {order["_id"]: order for order in rows}
+            orders = transferred(found[keys[0]], found[keys[1]], cents)
+            writes = [pymongo.ReplaceOne({"_id": o["_id"]}, o) for o in orders]
+            self.t.bulk_write(writes, session=session)
+
+        with self.client.start_session() as session:
+            session.with_transaction(move)
+
+    def total_of(self, keys: list[str]) -> Any:
+        with self.client.start_session() as session:
+            return session.with_transaction(
+                lambda s: sum(self.t.find_one(key, session=s)["cents"] for key in keys)
+            )
+
+    def changes(self, owner: str) -> Iterator[Order]:
+        stream = self.t.watch([{"$match": {"fullDocument.owner": owner}}])
+        return (change["fullDocument"] for change in stream)
+
 
 class Postgres:
-    """It holds all data in memory, and uses one process for a query."""
+    """It has no `changes`, because NOTIFY cannot be resumed after a failure."""
 
-    def __init__(self, stack: ExitStack, programs: str, folder: str) -> None:
-        port, options = free_port(), dict[str, Any](cwd=folder)
-        os.mkdir(folder, 0o700)
-        if os.geteuid() == 0:  # which PostgreSQL refuses
-            os.chmod(os.path.dirname(folder), 0o711)
-            os.chown(folder, NOBODY, NOBODY)
-            options |= {"user": NOBODY, "group": NOBODY}
-        create = [
-            programs + "/initdb",
-            "-D.",
-            "-Ubench",
-            "-Atrust",
-            "-EUTF8",
-            "--locale=C",
-        ]
-        subprocess.run(create, check=True, capture_output=True, **options)
-        settings = "shared_buffers=1GB jit=off max_parallel_workers_per_gather=0 random_page_cost=1.1"
-        command = [programs + "/postgres", "-D.", "-h127.0.0.1", f"-p{port}", "-k", ""]
-        self.pid = spawn(
-            stack, command + ["--" + s for s in settings.split()], **options
+    def __init__(self, stack: ExitStack, servers: Servers) -> None:
+        self.db: Any = stack.enter_context(
+            psycopg.connect(servers.url, autocommit=True)
         )
-        url = f"postgresql://bench@127.0.0.1:{port}/postgres"
-        while subprocess.run([programs + "/pg_isready", "-qd", url]).returncode != 0:
-            os.kill(self.pid, 0)
-            time.sleep(0.1)
-        self.db: Any = stack.enter_context(psycopg.connect(url, autocommit=True))
+        self.servers = servers
+
+    def create(self) -> None:
         self.db.execute("CREATE TABLE t (id text PRIMARY KEY, v jsonb)")
         self.db.execute("CREATE INDEX ON t ((v->>'owner'), ((v->'created')::bigint))")
         self.db.execute("CREATE INDEX ON t (((v->'cents')::int))")
+        self.db.execute("CREATE TABLE users (id text PRIMARY KEY, v jsonb)")
+        self.db.execute("CREATE UNIQUE INDEX ON users ((v->>'mail'))")
+
+    def catch_up(self) -> None:
+        if len(self.servers.pids) > 1:
+            with self.db.transaction():
+                self.db.execute("SET LOCAL synchronous_commit = remote_apply")
+                self.db.execute("SELECT pg_logical_emit_message(true, 'bench', '')")
 
     def column(self, statement: str, *arguments: Any) -> list[Any]:
         return [row[0] for row in self.db.execute(statement, arguments)]
@@ -194,3 +272,41 @@ class Postgres:
         return self.column(
             "SELECT sum((v->'cents')::int) FROM t WHERE v->>'owner' = %s", owner
         )[0]
+
+    def put(self, order: Order) -> None:
+        self.db.execute("INSERT INTO t VALUES (%s, %s)", [order["_id"], Jsonb(order)])
+
+    def register(self, user: Order) -> bool:
+        insert = "INSERT INTO users VALUES (%s, %s)"
+        try:
+            self.db.execute(insert, [user["_id"], Jsonb(user)])
+        except psycopg.errors.UniqueViolation:
+            return False
+        return True
+
+    def count_heavy(self, grams: int) -> Any:
+        count = "SELECT count(*) FROM t WHERE (v->'grams')::int > %s"
+        return self.column(count, grams)[0]
+
+    def totals(self, member: str) -> Any:
+        sums = f"SELECT v->>'owner', sum((v->'{member}')::int) FROM t GROUP BY 1"
+        return dict(self.db.execute(sums).fetchall())
+
+    def noted(self, pattern: str) -> Any:
+        return self.column("SELECT v FROM t WHERE v->>'note' ~ %s", pattern)
+
+    def transfer(self, transfer: Transfer) -> None:
+        *keys, cents = transfer
+        lock = "SELECT id, v FROM t WHERE id = ANY(%s) ORDER BY id FOR UPDATE"
+        update = "UPDATE t SET v = o FROM jsonb_array_elements(%s) o"
+        with self.db.transaction():
+            found = dict(self.db.execute(lock, [keys]).fetchall())
+            orders = transferred(found[keys[0]], found[keys[1]], cents)
+            self.db.execute(
+                update + " WHERE id = ANY(%s) AND id = o->>'_id'", [Jsonb(orders), keys]
+            )
+
+    def total_of(self, keys: list[str]) -> Any:
+        with self.db.transaction():
+            self.db.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+            return sum(self.get(key)["cents"] for key in keys)
