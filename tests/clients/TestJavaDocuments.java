@@ -70,6 +70,20 @@ public final class TestJavaDocuments {
             same(9L, CompletableFuture.supplyAsync(() -> table.count()).join());
             return null;
         });
+        CompletableFuture<Void> end = new CompletableFuture<>();
+        CompletableFuture<Long> late = CLIENT.transaction(tx -> {
+            CompletableFuture<Long> own = CLIENT.async(() -> {
+                refused("bypass", () -> table.put("a", 1));
+                return tx.count(table);
+            });
+            same(9L, own.join());
+            return CLIENT.async(() -> {
+                end.join();
+                return table.count();
+            });
+        });
+        end.complete(null);
+        same(9L, late.join());
     }
 
     private static void rules() {

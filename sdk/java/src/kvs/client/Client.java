@@ -67,7 +67,7 @@ public final class Client implements AutoCloseable {
      * @return its result
      */
     public <T> CompletableFuture<T> async(Supplier<T> work) {
-        return CompletableFuture.supplyAsync(work, threads);
+        return CompletableFuture.supplyAsync(session.withinRunning(work), threads);
     }
 
     /**

@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Supplier;
 import java.util.function.BooleanSupplier;
 import kvs.client.ClusterMap.Route;
 
@@ -29,7 +30,7 @@ final class Session {
     private final Token token;
     private final MapLoader loader;
     private final Retry.Budget budget;
-    /** Has a value while the thread runs a function of a transaction. */
+    /** Has a value while the thread runs a function of a transaction, or a task of one. */
     final ThreadLocal<Transaction> running = new ThreadLocal<>();
     private final String keyStem = newKeyStem();
     private final AtomicLong keyNumber = new AtomicLong();
@@ -52,11 +53,25 @@ final class Session {
 
     /** Throws if this thread runs a function, which must not use items without its Transaction. */
     void refuseBypass() {
-        if (running.get() != null) {
+        Transaction transaction = running.get();
+        if (transaction != null && !transaction.isOver) {
             throw KvsException.invalid("this call would bypass the running transaction. Use the "
                     + "function's argument, as in tx.get(table, key) or tx.count(table). For a "
                     + "call that must not be a part of the transaction, use another client");
         }
+    }
+
+    /** Returns a task that belongs to the function of this thread, wherever it runs. */
+    <T> Supplier<T> withinRunning(Supplier<T> task) {
+        Transaction transaction = running.get();
+        return () -> {
+            running.set(transaction);
+            try {
+                return task.get();
+            } finally {
+                running.remove();
+            }
+        };
     }
 
     /** Sends a request until it succeeds or fails permanently, and returns the last reply. */

@@ -49,7 +49,7 @@ public final class Transaction extends Writes<Transaction> {
     private final AtomicInteger runningCount = new AtomicInteger(); // calls of the function
     private boolean mayReserve; // the client has the right to, as far as it knows
     private boolean hasConflict;
-    private volatile boolean isOver;
+    volatile boolean isOver;
 
     private Transaction(Session session, long timeout, boolean mayReserve) {
         this.session = session;
