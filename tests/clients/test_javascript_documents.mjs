@@ -287,6 +287,23 @@ test('only the function itself must not bypass its transaction', async (t) => {
   assert.equal(await (await call)[0], 1);
 });
 
+test('a batch stores bytes that are not text', async (t) => {
+  const table = await newTable(t);
+  const values = range(40).map((size) =>
+    Uint8Array.of(255, ...range(size).map((n) => n * 37)),
+  );
+  const batch = table.batch();
+  values.forEach((value, n) =>
+    batch.put(Uint8Array.of(255, n), value, { partitionKey: 'p', ttl: '1h' }),
+  );
+  await batch.run();
+  const { items } = await table.within('p').page();
+  assert.deepEqual(
+    items.map(({ value }) => value),
+    values,
+  );
+});
+
 test('a table has a check, a unique index and previous values', async (t) => {
   await client.createTable('rules', {
     indexes: { n: '$.n:number' },

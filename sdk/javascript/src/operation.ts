@@ -104,8 +104,12 @@ export class Operation {
     putBytes(line, 'key', this.key);
     if (this.partitionKey) putBytes(line, 'partition_key', this.partitionKey);
     if (this.value !== undefined) putValue(line, 'value', this.value);
+    const base64 = line.value_base64 as string | undefined;
+    // It needs no escapes, and to look for them would take longer than all else.
+    if (base64) line.value_base64 = '';
     const mayHaveBigint = this.kind === 'add' || members.indexes;
     const text = mayHaveBigint ? toJson(line) : JSON.stringify(line);
+    if (base64) return `${text.slice(0, -2)}${base64}"}\n`;
     if (!this.patch) return `${text}\n`;
     return `${text.slice(0, -1)},"${this.patch.member}":${this.patch.json}}\n`;
   }
