@@ -53,8 +53,8 @@ static inline int is_plain(const char *p)
     return (marks & HIGH_BITS) == 0;
 }
 
-/* Counts the bytes at the start that are ASCII and need no escape. Unless that is the whole text, it
- * may miss the last seven. */
+/* Counts the bytes at the start that are ASCII and need no escape. Unless that is the whole text,
+ * it may miss the last seven. */
 static inline size_t plain_prefix(struct kvs_slice text)
 {
     size_t i = 0;
