@@ -172,6 +172,7 @@ static void test_query__index_being_built__says_so_at_once(void **state)
     f.map.node_count = 2;
     f.placements[2].leader = 1;
     f.placements[2].replica_count = 2;
+    f.placements[2].isr_count = 0; /* so that this server cannot answer alone */
     a = fuzz_ask(&f, "items.query", QUERY, kvs_slice("", 0), NULL);
     assert_int_equal(a->status, 503);
     assert_non_null(memmem(a->body.ptr, a->body.len, "index_building", 14));
