@@ -143,6 +143,7 @@ void kvs__access_key(struct kvs_slice secret, const char *purpose,
 int kvs__access_cluster_key(void *unused, const char *purpose, uint32_t index, uint8_t *ret_key);
 /* See host->tables_each. */
 void kvs__access_tables_each(void *unused, void (*fn)(void *arg, const char *tables), void *arg);
+int kvs__access_has_token(void *unused, struct kvs_slice name); /* see host->has_token */
 /* The access that a method requires with the current settings (enum kvs_access). */
 uint32_t kvs__access_needs(const struct kvs_method *method);
 

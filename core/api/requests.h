@@ -48,8 +48,11 @@ int kvs__router_elsewhere(struct kvs_slice path, char ret_url[KVS__ELSEWHERE_SIZ
 void kvs__commands_init(void);
 void kvs__commands_count(void *unused, const struct kvs_commands *all);
 void kvs__operations_count(const struct kvs_request *req, uint32_t count, uint32_t errors);
-void kvs__operations_time(const struct kvs_request *req, size_t kind, uint64_t duration_ns,
-                          uint32_t count);
+/* For a completed request that carries no commands. */
+void kvs__operation_served(const struct kvs_request *req, uint64_t duration_ns);
+void kvs__operation_failed(const struct kvs_request *req);
+/* The head of the list of all counters that a request adds to. */
+struct kvs_further_usage kvs__usages_of(const struct kvs_request *req);
 int kvs__commands_stats(const char *name, struct kvs_method_stats *ret);
 /* See host->method_stats. */
 int kvs__router_stats(void *unused, const char *method, struct kvs_method_stats *ret);

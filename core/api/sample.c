@@ -23,6 +23,7 @@
 struct sampled {
     uint64_t at_ms, duration_ns;
     const char *method; /* a static string */
+    uint64_t key_hash;  /* of the whole key if `key` has only its beginning; otherwise 0 */
     uint32_t status, key_len;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1]; /* "" if the method has no table */
     char key[KEY_SIZE];
@@ -44,22 +45,45 @@ static uint64_t ring_next;              /* guarded by: lock */
 static _Atomic uint64_t slow_ns = SLOW_NS;
 static _Atomic uint64_t slow_until; /* end of the current period in monotonic ns */
 static _Thread_local uint32_t answered;
-static _Thread_local uint64_t commands_skipped, gap_random; /* before the next sample */
+static _Thread_local uint64_t skipped, gap_random; /* commands and items before the next sample */
 
 /* ---- recording ------------------------------------------------------------------------------- */
+
+/* FNV-1a, but never 0. It is the same on all servers, so their samples can be added up. */
+static uint64_t key_hash(struct kvs_slice key)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+
+    for (size_t i = 0; i < key.len; i++) {
+        hash = (hash ^ (unsigned char)key.ptr[i]) * UINT64_C(0x100000001b3);
+    }
+    return hash == 0 ? 1 : hash;
+}
 
 static void key_keep(struct sampled *s, struct kvs_slice key)
 {
     s->key_len = (uint32_t)(key.len < KEY_SIZE ? key.len : KEY_SIZE);
+    s->key_hash = key.len > KEY_SIZE ? key_hash(key) : 0;
     if (key.len > 0) {
         memcpy(s->key, key.ptr, s->key_len);
     }
 }
 
+static void table_keep(struct sampled *s, struct kvs_slice table)
+{
+    if (table.ptr != NULL && table.len < sizeof s->table) {
+        memcpy(s->table, table.ptr, table.len);
+        s->table[table.len] = '\0';
+    }
+}
+
+static int has_items(const struct kvs_request *req)
+{
+    return KVS_HAS(req, first_key) && req->first_table.ptr != NULL;
+}
+
 static void fill(struct sampled *s, const struct kvs_request *req, uint64_t duration_ns)
 {
-    struct kvs_slice table = kvs__request_table(req);
-
     *s = (struct sampled){.at_ms = kvs__now_ms(),
                           .duration_ns = duration_ns,
                           .method = req->method->name,
@@ -67,10 +91,8 @@ static void fill(struct sampled *s, const struct kvs_request *req, uint64_t dura
     if (req->caller != NULL) {
         memcpy(s->caller, req->caller, strnlen(req->caller, sizeof s->caller - 1));
     }
-    if (table.ptr != NULL && table.len < sizeof s->table) {
-        memcpy(s->table, table.ptr, table.len);
-    }
-    key_keep(s, kvs__request_key(req));
+    table_keep(s, has_items(req) ? req->first_table : kvs__request_table(req));
+    key_keep(s, has_items(req) ? req->first_key : kvs__request_key(req));
 }
 
 static struct sampled *fastest_of(struct slowest *all)
@@ -124,19 +146,69 @@ static void keep(const struct sampled *s, int slow, int picked)
     (void)pthread_mutex_unlock(&lock);
 }
 
+static int is_left_out(const struct kvs_request *req)
+{
+    return req->method->access == KVS_ACCESS_NONE || req->method->access == KVS_ACCESS_PEER ||
+           kvs_may_rest(req);
+}
+
 void kvs__sample_take(const struct kvs_request *req, uint64_t duration_ns)
 {
-    uint32_t access = req->method->access;
     int slow = is_slow(req->start_ns, duration_ns);
-    int picked = ++answered % ONE_IN == 0;
+    int picked = !has_items(req) && ++answered % ONE_IN == 0;
     struct sampled s;
 
-    if (KVS_LIKELY(!slow && !picked) || access == KVS_ACCESS_NONE || access == KVS_ACCESS_PEER ||
-        kvs_may_rest(req)) {
+    if (KVS_LIKELY(!slow && !picked) || is_left_out(req)) {
         return;
     }
     fill(&s, req, duration_ns);
     keep(&s, slow, picked);
+}
+
+/* Finds the next of `count` commands or items to sample. Call it until it returns 0. The gaps are
+ * random, or else pipelines and batches would always show the same of theirs. */
+static int pick(uint32_t count, uint32_t *ret_index)
+{
+    if (skipped >= count) {
+        skipped -= count;
+        return 0;
+    }
+    *ret_index = (uint32_t)skipped;
+    skipped += 1 + kvs_random_next(&gap_random) % (2 * ONE_IN - 1);
+    return 1;
+}
+
+/* A text that is too long is invalid, and is left out. */
+static struct kvs_slice text_copy(struct kvs_request *req, struct kvs_slice text, size_t len_max)
+{
+    return text.len == 0 || text.len > len_max
+               ? kvs_slice("", 0)
+               : kvs_slice(kvs_arena_xstrdup(&req->arena, text), text.len);
+}
+
+void kvs__sample_items(void *unused, struct kvs_request *req, const struct kvs_items *items)
+{
+    struct kvs_slice table = kvs__request_table(req), key = {"", 0};
+    struct sampled s;
+    uint32_t index;
+
+    (void)unused;
+    if (!KVS_HAS(req, first_key) || has_items(req) || items->count == 0 || req->forwarded ||
+        is_left_out(req)) {
+        return;
+    }
+    items->describe(items->arg, 0, &table, &key);
+    req->first_table = text_copy(req, table, KVS_TABLE_NAME_SIZE_MAX);
+    req->first_key = text_copy(req, key, KVS_KEY_SIZE_MAX);
+    while (pick(items->count, &index)) {
+        table = kvs__request_table(req);
+        key = kvs_slice("", 0);
+        items->describe(items->arg, index, &table, &key);
+        fill(&s, req, 0);
+        table_keep(&s, table);
+        key_keep(&s, key);
+        keep(&s, 0, 1);
+    }
 }
 
 static void command_keep(const struct kvs_commands *all, uint32_t index, int slow)
@@ -150,19 +222,16 @@ static void command_keep(const struct kvs_commands *all, uint32_t index, int slo
     keep(&s, slow, !slow);
 }
 
-/* The gaps are random, or else pipelines would always show the same of their commands. */
 void kvs__sample_commands(const struct kvs_commands *all)
 {
-    uint32_t count = all->counts[0] + all->counts[1];
+    uint32_t count = all->counts[0] + all->counts[1], index;
 
     if (count > 0 && is_slow(all->start_ns, all->duration_ns)) {
         command_keep(all, 0, 1);
     }
-    while (commands_skipped < count) {
-        command_keep(all, (uint32_t)commands_skipped, 0);
-        commands_skipped += 1 + kvs_random_next(&gap_random) % (2 * ONE_IN - 1);
+    while (pick(count, &index)) {
+        command_keep(all, index, 0);
     }
-    commands_skipped -= count;
 }
 
 /* ---- the response ---------------------------------------------------------------------------- */
@@ -172,18 +241,15 @@ struct hot {
     uint32_t count;
 };
 
-static int same_key(const struct sampled *a, const struct sampled *b)
-{
-    return a->key_len == b->key_len && strcmp(a->table, b->table) == 0 &&
-           memcmp(a->key, b->key, a->key_len) == 0;
-}
-
 static int by_key(const void *a_, const void *b_)
 {
     const struct sampled *a = ((const struct hot *)a_)->s, *b = ((const struct hot *)b_)->s;
     int c = strcmp(a->table, b->table);
 
-    return c != 0 ? c : kvs_slice_cmp(kvs_slice(a->key, a->key_len), kvs_slice(b->key, b->key_len));
+    if (c == 0) {
+        c = kvs_slice_cmp(kvs_slice(a->key, a->key_len), kvs_slice(b->key, b->key_len));
+    }
+    return c != 0 ? c : (a->key_hash > b->key_hash) - (a->key_hash < b->key_hash);
 }
 
 static int by_count(const void *a, const void *b)
@@ -213,6 +279,9 @@ static void put_name(struct kvs_buf *b, const struct sampled *s)
         kvs_buf_append_str(b, ",");
         kvs_json_bytes_member(b, "key", kvs_slice(s->key, s->key_len));
     }
+    if (s->key_hash != 0) {
+        kvs_buf_printf(b, ",\"key_hash\":\"%016" PRIx64 "\"", s->key_hash);
+    }
 }
 
 static void put_slow(struct kvs_buf *b, const struct sampled *all, uint32_t count,
@@ -241,7 +310,7 @@ static uint32_t hot_of(const struct sampled *all, uint32_t count, struct hot *re
     }
     qsort(ret, count, sizeof *ret, by_key);
     for (uint32_t i = 0; i < count; i++) {
-        if (n > 0 && same_key(ret[n - 1].s, ret[i].s)) {
+        if (n > 0 && by_key(&ret[n - 1], &ret[i]) == 0) {
             ret[n - 1].count++;
         } else {
             ret[n++] = ret[i];
@@ -292,7 +361,7 @@ static void keys_hide(const struct kvs_request *req, struct sampled *all, uint32
 {
     for (uint32_t i = 0; i < count; i++) {
         if (kvs__rights_hide_keys(req, all[i].method)) {
-            all[i].key_len = 0;
+            key_keep(&all[i], kvs_slice(NULL, 0));
         }
     }
 }
@@ -334,15 +403,19 @@ static const struct kvs_method METHODS[] = {
     KVS_METHOD("host.requests", GET, "/v1/requests", OPERATOR, handle_requests,
                KVS_ANSWERS(ANSWERS), .summary = "List slow requests and hot keys of this server",
                .help = "The response has the slowest requests of the last 15 to 30 minutes. Its "
-                       "other figures come from a sample of the requests; the field `one_in` says "
-                       "how many requests each sampled one stands for.")};
+                       "other figures come from a sample of the operations, of which a batch or a "
+                       "transaction has several. The field `one_in` says how many operations each "
+                       "sampled one stands for. Of a key with more than 64 bytes, the response has "
+                       "the beginning and `key_hash`.")};
 
 static const struct kvs_schema SCHEMAS[] = {
     {"Requests",
-     "{slow: [{table?: string, key?: string, key_base64?: string, at?: integer, method?: string, "
+     "{slow: [{table?: string, key?: string, key_base64?: string, key_hash?: string, at?: integer, "
+     "method?: string, "
      "status?: integer, ms?: number, caller?: string (The name of the token, or of a user of the "
      "dashboard.)}], samples: integer, one_in: integer, since: integer, hot: "
-     "[{table?: string, key?: string, key_base64?: string, samples?: integer}]}"},
+     "[{table?: string, key?: string, key_base64?: string, key_hash?: string, samples?: "
+     "integer}]}"},
     {NULL, NULL},
 };
 

@@ -502,7 +502,9 @@ static void take_one(void *arg, const struct kvs__reading *m)
 
     if (m->type == KVS_METRIC_HISTOGRAM) {
         take_histogram(r, m);
-    } else if (m->labels[0] != '\0' && !kvs__labels_have_table(m->labels)) {
+    } else if (m->labels[0] != '\0' && !kvs__labels_have_table(m->labels) &&
+               strcmp(m->labels, "kind=\"read\"") != 0 &&
+               strcmp(m->labels, "kind=\"write\"") != 0) {
         return;
     } else if (m->type == KVS_METRIC_GAUGE) {
         put(column_of(r, m, "", 1), m->value);

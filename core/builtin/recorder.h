@@ -3,9 +3,9 @@
  * Past metrics, stored on this server's disk: every 2 s for an hour, every minute for a day, every
  * 15 minutes for 30 days. It needs no configuration and no other program, and survives restarts.
  *
- * Gauges and counters are recorded if they have no labels, or if their first label is `table`; so
- * are all histograms of durations that are not empty. This includes the metrics that plugins
- * declare. A gauge takes one column, a counter one (its rate per second), a histogram three: rate,
+ * Gauges and counters are recorded if they have no labels, if their first label is `table`, or if
+ * they have only kind="read" or kind="write"; so are all histograms of durations that are not empty.
+ * This includes the metrics that plugins declare. A gauge takes one column, a counter one (its rate per second), a histogram three: rate,
  * p50 and p99. A counter of a table takes none while it is 0. Columns are named as in /metrics,
  * followed by a colon and the figure: kvs_storage_items, kvs_wal_write_bytes_total:rate,
  * kvs_request_seconds{method="items.get"}:p99.

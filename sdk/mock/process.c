@@ -40,6 +40,20 @@ static void mock_count_commands(void *ctx, const struct kvs_commands *commands)
     (void)commands;
 }
 
+static void mock_count_items(void *ctx, struct kvs_request *req, const struct kvs_items *items)
+{
+    (void)ctx;
+    (void)req;
+    (void)items;
+}
+
+static int mock_has_token(void *ctx, struct kvs_slice name)
+{
+    (void)ctx;
+    (void)name;
+    return 0;
+}
+
 static void mock_checkup(void *ctx, struct kvs_buf *out)
 {
     (void)ctx;
@@ -168,6 +182,8 @@ void mock_process_fill(struct kvs_mock *m)
     m->host.remember = mock_remember;
     m->host.tokens_set = mock_tokens_set;
     m->host.tables_each = mock_tables_each;
+    m->host.count_items = mock_count_items;
+    m->host.has_token = mock_has_token;
     m->host.memory_used = mock_memory_used;
     m->host.memory_max = mock_memory_max;
     m->host.memory_expect = mock_memory_expect;

@@ -43,6 +43,7 @@ struct kvs_timer;
 struct kvs_watch;
 struct kvs_queue;
 struct kvs_commands;
+struct kvs_items;
 struct kvs_metric_ref;
 struct kvs_file;
 struct kvs_keys;
@@ -426,6 +427,12 @@ struct kvs_host {
     void (*tables_each)(void *ctx, void (*fn)(void *arg, const char *tables), void *arg);
     /* The memory of requests in progress; see kvs/budget.h. */
     const struct kvs_budget *budget;
+    /* Use it through kvs_count_items. method_stats has the durations of all methods with
+     * KVS_METHOD_DATA under "data.read" and "data.write". */
+    void (*count_items)(void *ctx, struct kvs_request *req, const struct kvs_items *items);
+    /* Whether this server's tokens file has a token with this name, which hides one of the cluster.
+     * Only on event loops. */
+    int (*has_token)(void *ctx, struct kvs_slice name);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

@@ -16,5 +16,6 @@
 #define KVS_LEVEL_EXPIRY_RECORDS 12u /* a delete among the writes of a call can be an expiry */
 #define KVS_LEVEL_SAVED_TRACES   12u /* backups and the logs of restored tables have traces */
 #define KVS_LEVEL_RULES          12u /* checks, unique indexes, and queries in transactions */
+#define KVS_LEVEL_KEPT_DRAINS    12u /* a canceled removal leaves a drained server drained */
 
 #endif

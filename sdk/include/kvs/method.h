@@ -183,6 +183,10 @@ struct kvs_schema {
  * refused. */
 #define KVS_METHOD_MAKES_CREDENTIALS 4096u
 #define KVS_METHOD_SIGNS_IN          8192u /* see kvs_audit_event.is_sign_in */
+/* Since ABI 1.11. It reads the data of applications, or writes it if it has KVS_METHOD_WRITE. So
+ * its requests count in the throughput, latency and errors of the server. Its table and key are
+ * the parameters with KVS_PARAM_TABLE and KVS_PARAM_KEY, or those of kvs_count_items. */
+#define KVS_METHOD_DATA 16384u
 
 struct kvs_request;
 typedef void kvs_handler_fn(void *self, struct kvs_request *req);
@@ -276,6 +280,12 @@ struct kvs_response {
  * the bodies. */
 struct kvs_usage {
     uint64_t requests, errors, received_bytes, sent_bytes;
+};
+
+/* The counters of a further table that a request uses. They are of the same kind as its `usage`. */
+struct kvs_further_usage {
+    struct kvs_usage *usage;
+    const struct kvs_further_usage *next;
 };
 
 #define KVS_REQUEST_ID_SIZE 24
@@ -403,7 +413,28 @@ struct kvs_request {
     void (*charge)(void *lane);
     void (*step_aside)(struct kvs_request *req);
     void *lane, *slot;
+    /* A service may set this, like `usage`. The list must be valid as long as the arena. */
+    const struct kvs_further_usage *further_usage;
+    struct kvs_slice first_table, first_key; /* used by the host; see kvs_count_items */
 };
+
+/* The items that the body of a request names. */
+struct kvs_items {
+    uint32_t size, count;
+    const void *arg;
+    /* Sets the key of one, unless it has none, and its table, unless that is the method's. */
+    void (*describe)(const void *arg, uint32_t index, struct kvs_slice *ret_table,
+                     struct kvs_slice *ret_key);
+};
+
+/* Tells the host which items a request uses, if its parameters do not say so. Each of them then
+ * counts for the hot keys, and the slow requests show the first. Call this after checking the
+ * caller's rights, and before completing the request. Only the first call has an effect. */
+static inline void kvs_count_items(const struct kvs_host *host, struct kvs_request *req,
+                                   const struct kvs_items *items)
+{
+    host->count_items(host->ctx, req, items);
+}
 
 /* The `detail` of the 503 `busy` with which the host refuses a request that has waited in vain. */
 #define KVS_DETAIL_OVERLOADED "this server has more such requests than it can serve: try again"

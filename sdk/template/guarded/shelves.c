@@ -75,10 +75,11 @@ static const struct kvs_answer done[] = {KVS_ANSWER(204, NULL, NULL, NULL, "Done
 
 static const struct kvs_method methods[] = {
     KVS_METHOD("articles.order", POST, "/v1/shops/{shop}/articles/{article}", WRITER,
-               shelves_answer, KVS_PARAMS(of_article), KVS_ANSWERS(done),
-               .summary = "Order an article"),
+               shelves_answer, .flags = KVS_METHOD_DATA | KVS_METHOD_WRITE, KVS_PARAMS(of_article),
+               KVS_ANSWERS(done), .summary = "Order an article"),
     KVS_METHOD("shelves.count", GET, "/v1/aisles/{aisle}/{shelf}", VIEWER, shelves_answer,
-               KVS_PARAMS(of_shelf), KVS_ANSWERS(done), .summary = "Take stock of a shelf"),
+               .flags = KVS_METHOD_DATA, KVS_PARAMS(of_shelf), KVS_ANSWERS(done),
+               .summary = "Take stock of a shelf"),
     KVS_METHOD("shelves.swap", POST, "/v1/aisles/{aisle}/{shelf}/swap", OPERATOR, shelves_answer,
                .flags = KVS_METHOD_REPLACES_TABLES, KVS_PARAMS(of_shelf), KVS_ANSWERS(done),
                .summary = "Swap a shelf with its spare"),

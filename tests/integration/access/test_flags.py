@@ -2,6 +2,7 @@
 """A plugin whose names the host does not know gets its protection by flags."""
 import hashlib
 import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -68,6 +69,19 @@ def test_the_trail_tells_tables_keys_and_tokens_apart(server: Server) -> None:
     await_line(server, action="articles.order", name="east")
     await_line(server, action="clerks.sign_in", name="***")
     assert "gift" not in Path(server.work, "data", "audit.jsonl").read_text()
+
+
+def test_its_reads_and_writes_count(server: Server) -> None:
+    def counts() -> list[int]:
+        text = server.http("GET", "/metrics", token=ADMIN).body.decode()
+        found = dict(re.findall(r'kvs_data_seconds_count{kind="(\w+)"} (\d+)', text))
+        return [int(found.get(kind, 0)) for kind in ("read", "write")]
+
+    reads, writes = counts()
+    server.http("GET", "/v1/aisles/1/orders", token=ADMIN)
+    for target in "shops/north/articles/1", "shops/north/articles/2", "badges":
+        server.http("POST", f"/v1/{target}", token=ADMIN)
+    assert counts() == [reads + 1, writes + 2]
 
 
 def test_the_status_compares_a_shared_option(server: Server) -> None:
