@@ -245,7 +245,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Cluster",
      "{status: 'healthy'|'degraded'|'unavailable', name?: string, reasons: [{severity: "
      "'warn'|'bad', subject: string, code: string, text: string, since_at: integer, advice?: "
-     "string, part_of?: string (The table whose reason covers this partition, too.)}], "
+     "string, part_of?: string (The table whose reason covers this partition, too.), waits_for?: "
+     "string "
+     "(The partition that decides the transaction which holds items of this table.)}], "
      "tolerates?: {server: boolean, zone: boolean} (Whether all writes would go on after the loss "
      "of "
      "any one.), "
@@ -274,7 +276,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "complete.), until?: integer, backup_at?: integer, failing?: boolean, backup_began_at?: "
      "integer, verified_at?: "
      "integer (Since then, all files of the latest restore point were read back.), restore_bytes?: "
-     "integer (Their size.)}], incomplete?: boolean (After a gap or damage, a table has no new "
+     "integer (Their size.), shares_transactions_with?: [string] (Restore these tables together "
+     "with it.)}], incomplete?: boolean (After a gap or damage, a table has no new "
      "backup yet.)}]}"},
     {"Outages",
      "{outages: [{code: string (As in the reasons of GET /v1/cluster.), subject: string, began_at: "

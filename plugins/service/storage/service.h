@@ -182,11 +182,12 @@ struct outgrown {
     _Atomic char label[SKEW_LABEL_SIZE]; /* what most of that is about; see skew.h */
 };
 
+#define HELD_MAX 64u /* further tables are named when these are free again */
+
 /* Figures for heartbeats and metrics (figures.c). Each loop writes its own. */
 struct sums {
     _Atomic uint64_t items, bytes;
     _Atomic uint64_t intents; /* in the partitions that it leads */
-    _Atomic uint64_t stuck;   /* the stream of one of them that has a very old intent; or 0 */
     _Atomic uint64_t behind;  /* records that leaders have and this server has not received yet */
     _Atomic uint64_t full; /* partitions whose writes recently failed because the disk was full */
     _Atomic uint64_t remembered_since_ms; /* of its oldest response; UINT64_MAX: there is none */
@@ -196,6 +197,7 @@ struct sums {
     _Atomic uint64_t wait_us; /* the longest of the last waits for followers in sync */
     _Atomic uint64_t diverged[DIVERGED_MAX]; /* R22: streams, followed by zeros */
     _Atomic uint64_t crowded[CROWDED_MAX];   /* ids of tables near their limits, then zeros */
+    _Atomic uint64_t held[HELD_MAX];         /* see held.h; followed by zeros */
     struct outgrown large, busy;
     _Atomic uint64_t rewritten; /* id of a table that needs split_above_bytes, or 0 */
     _Atomic uint64_t loose;     /* a table id * 2^32 + the most KiB that leaves would save; or 0 */

@@ -34,7 +34,7 @@ def test_a_lost_home_is_reported_and_needs_force(cluster):
         pool.submit(home.ask, "POST", "/v1/transactions", ops)
         until("an intent", lambda: held.metric("kvs_transactions_intents") > 0)
         home.stop(signal.SIGKILL)
-    stuck = held.name, "transaction_stuck"
+    stuck = "held", "transaction_stuck"
     until("the status names it", lambda: stuck in held.reasons())
 
     status, said = held.ctl("tables", "delete", "home", "--confirm", "home")

@@ -16,6 +16,7 @@
  *             "checkup","calls":[[table id, procedure_mark]..] (see checkups.h),
  *             "rewritten":[ids of the tables that need split_above_bytes],
  *             "loose":[table id * 2^32 + KiB that leaves would save in what one loop leads],
+ *             "held":[[table id, id of the table that decides, its partition, for a minute]..],
  *             "derived_bytes" (of memory_bytes: search indexes, which give way),
  *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
 #include <stdio.h>
@@ -88,6 +89,7 @@ struct traffic {
     uint32_t next, count;
     uint64_t diverged[DIVERGED_MAX], named[TABLE_NEEDS][NAMED_MAX], loose[NAMED_MAX];
     struct links links;
+    json_t *held;
     struct group {
         uint64_t table_id;
         char label[64];
@@ -165,6 +167,8 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
     take_groups(json_object_get(stats, "large_groups"), t->large_groups);
     take_groups(json_object_get(stats, "busy_groups"), t->busy_groups);
     take_text(stats, "redis_prefix", t->redis_prefix, sizeof t->redis_prefix);
+    json_decref(t->held);
+    t->held = json_incref(json_object_get(stats, "held"));
     t->knows_plugins |= json_object_get(stats, "checkup") != NULL;
     for (size_t i = 0; i < TABLE_NEEDS; i++) {
         take_ids(json_object_get(stats, NEEDS[i]), t->named[i], NAMED_MAX);
@@ -337,6 +341,13 @@ uint64_t traffic_loose_bytes(const struct metadata *self, uint64_t table_id)
     return kib << 10;
 }
 
+const json_t *traffic_held(const struct metadata *self, uint32_t slot)
+{
+    const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
+
+    return t == NULL || !state_is_live(&self->view->state.nodes[slot]) ? NULL : t->held;
+}
+
 const struct links *traffic_links(const struct metadata *self, uint32_t slot)
 {
     static const struct links NONE;
@@ -371,6 +382,7 @@ void traffic_measure(struct metadata *self)
 void traffic_fini(struct metadata *self)
 {
     for (uint32_t i = 0; i < META_NODE_MAX; i++) {
+        json_decref(self->traffic[i] == NULL ? NULL : self->traffic[i]->held);
         kvs_free(self->host, &TAG, self->traffic[i], sizeof *self->traffic[i]);
         self->traffic[i] = NULL;
     }

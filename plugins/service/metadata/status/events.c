@@ -4,7 +4,10 @@
  * keeps the last thousand interesting differences in memory. Ids are derived from the version of
  * the state, so `after` means the same on every server. The text of an event continues a sentence
  * that begins with the subject, as in "orders was created". Outages are kept for longer, with their
- * duration; see outages.c. */
+ * duration; see outages.c.
+ *
+ * An event has the time of its command. A server that catches up sees many changes at once. Of those,
+ * it keeps only the events whose time the state records. */
 #include <stdio.h>
 
 #include "metadata.h"
@@ -13,25 +16,34 @@ enum { ARG_AFTER = 0 };
 
 struct scribe {
     struct metadata *self;
-    uint64_t version;
+    uint64_t version, at_ms; /* see view.at_ms */
     uint32_t n;
     const char *kind; /* kind of the subjects being compared */
 };
 
-static void note(struct scribe *w, const char *severity, const char *subject, const char *text)
+static void note_at(struct scribe *w, uint64_t at_ms, const char *severity, const char *subject,
+                    const char *text)
 {
     struct event *e = &w->self->events[w->self->event_next % META_EVENT_MAX];
 
+    if (at_ms == 0) {
+        return;
+    }
     if (w->n == META_EVENT_STEP) {
         return; /* more events would not help: the health reasons describe the incident */
     }
     e->id = w->version * META_EVENT_STEP + w->n++;
-    e->at_ms = kvs_now_ms(w->self->host);
+    e->at_ms = at_ms;
     e->severity = severity;
     e->kind = w->kind;
     (void)snprintf(e->subject, sizeof e->subject, "%s", subject);
     (void)snprintf(e->text, sizeof e->text, "%s", text);
     w->self->event_next++;
+}
+
+static void note(struct scribe *w, const char *severity, const char *subject, const char *text)
+{
+    note_at(w, w->at_ms, severity, subject, text);
 }
 
 static void compare_node(struct scribe *w, uint32_t slot, const struct meta_node *was,
@@ -44,6 +56,9 @@ static void compare_node(struct scribe *w, uint32_t slot, const struct meta_node
     if ((!first && was->state == is->state && was->node_epoch == is->node_epoch) ||
         traffic_full(w->self, slot) > 0) {
         return;
+    }
+    if (first && is->state == NODE_REMOVED) {
+        return; /* it keeps its slot */
     }
     if ((is->drain & DRAIN_DISK) != 0 && is->state != NODE_REMOVED) {
         if (is->state == NODE_FENCED) {
@@ -146,8 +161,10 @@ static void compare_tables(struct scribe *w, const struct meta_state *was,
         }
         if (b != NULL && state_is_copy(b)) {
             note(w, "info", t->name, "was restored");
+        } else if (b == NULL && same_table(was, t) != NULL) {
+            note(w, "info", t->name, "was split");
         } else if (b == NULL) {
-            note(w, "info", t->name, same_table(was, t) != NULL ? "was split" : "was created");
+            note_at(w, t->created_at, "info", t->name, "was created");
         } else if (b->rename_count != t->rename_count) {
             note_renamed(w, t, b);
         } else if (b != t && t->changed != b->changed) {
@@ -198,9 +215,9 @@ static void note_job(struct scribe *w, const struct meta_state *s, const struct 
     if (job->state != JOB_DONE) {
         (void)snprintf(text, sizeof text, "%s: the job %s", TEXTS[job->kind].undone,
                        job->state == JOB_FAILED ? "failed" : "was cancelled");
-        note(w, job->state == JOB_FAILED ? "warn" : "info", subject, text);
+        note_at(w, job->finished_at, job->state == JOB_FAILED ? "warn" : "info", subject, text);
     } else if (TEXTS[job->kind].done != NULL) {
-        note(w, "info", subject, TEXTS[job->kind].done);
+        note_at(w, job->finished_at, "info", subject, TEXTS[job->kind].done);
     }
 }
 
@@ -222,9 +239,10 @@ static void compare_rest(struct scribe *w, const struct meta_state *was,
     }
 }
 
-void events_view(struct metadata *self, const struct meta_state *was, const struct meta_state *is)
+void events_view(struct metadata *self, const struct meta_state *was, const struct view *v)
 {
-    struct scribe w = {.self = self, .version = is->version, .kind = "server"};
+    const struct meta_state *is = &v->state;
+    struct scribe w = {.self = self, .version = is->version, .at_ms = v->at_ms, .kind = "server"};
 
     for (uint32_t i = 0; i < is->node_count; i++) {
         compare_node(&w, i, i < was->node_count ? &was->nodes[i] : NULL, &is->nodes[i]);

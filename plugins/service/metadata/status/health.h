@@ -24,6 +24,16 @@ void look_add(struct look *l, const char *severity, const char *subject, const c
 void look_remember(struct look *l, uint64_t began_ms, const char *subject, const char *code,
                    uint32_t partitions);
 
+/* Why a partition refuses requests; REFUSALS: it does not. */
+enum refusal { NO_LEADER, TOO_FEW, REFUSALS };
+
+static inline enum refusal refusal_of(const struct meta_table *t, const struct meta_partition *p)
+{
+    return p->leader < 0                                 ? NO_LEADER
+           : state_count_in(p, IN_ISR) < t->spec.min_isr ? TOO_FEW
+                                                         : REFUSALS;
+}
+
 /* kept.c */
 void look_kept(struct look *l, uint32_t slot);
 
@@ -38,6 +48,7 @@ int look_stranger(struct look *l, const char *severity, const char *id, const ch
 void look_quorum_links(struct look *l, const struct kvs_consensus_status *st); /* links.c */
 void look_archives(struct look *l);                                            /* archived.c */
 void look_checkups(struct look *l);                                            /* checkups.c */
+void look_held(struct look *l);                                                /* held.c */
 void look_plugins(struct look *l);                                             /* plugins.c */
 
 /* ---- for all files of the status ------------------------------------------------------------- */

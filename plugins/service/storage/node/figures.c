@@ -4,16 +4,13 @@
  * dashboard and kvsctl, and exported in /metrics. */
 #include <stdio.h>
 
+#include "node/held.h"
 #include "node/node.h"
 
 #define FLOW_NS UINT64_C(1000000000) /* rates are averages over at least this time */
 
-static const char *const READS[] = {"items.get",  "items.list",        "items.query",
-                                    "items.read", "transactions.read", "commands.read",
-                                    NULL};
-static const char *const WRITES[] = {"items.put",   "items.patch",         "items.delete",
-                                     "items.batch", "transactions.commit", "commands.write",
-                                     NULL};
+static const char *const READS[] = {"data.read", "commands.read", NULL};
+static const char *const WRITES[] = {"data.write", "commands.write", NULL};
 
 static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
     [METRIC_ITEMS] = KVS_METRIC("kvs_storage_items", GAUGE, "",
@@ -117,33 +114,6 @@ void figures_begin(struct storage *s)
     }
 }
 
-static void stuck_report(struct storage *s)
-{
-    const struct kvs_host *host = s->host;
-    const struct map *m = loop_here(s)->map;
-    const struct table *t = NULL;
-    char text[192] = "";
-    uint64_t stream = 0;
-
-    for (uint32_t i = 0; i < host->loop_count && m != NULL && t == NULL; i++) {
-        stream = atomic_load_explicit(&s->sums[i].stuck, memory_order_relaxed);
-        t = stream == 0 ? NULL : map_table_by_id(m, (uint32_t)(stream >> 32));
-    }
-    if (t != NULL) {
-        (void)snprintf(text, sizeof text,
-                       "has items in %s/%u that an unfinished transaction has held for more than a "
-                       "minute",
-                       t->name, (uint32_t)stream);
-    }
-    host->finding(host->ctx,
-                  &(struct kvs_finding){
-                      .name = "transaction_stuck",
-                      .text = text,
-                      .advice = "give all partitions a leader and enough replicas in sync, and "
-                                "free full disks. If a table is lost, delete it with --force",
-                      .is_fault = 1});
-}
-
 void figures_show(struct storage *s, const struct balance *memory)
 {
     const struct kvs_host *host = s->host;
@@ -155,7 +125,6 @@ void figures_show(struct storage *s, const struct balance *memory)
         behind += atomic_load_explicit(&s->sums[i].behind, memory_order_relaxed);
         full += atomic_load_explicit(&s->sums[i].full, memory_order_relaxed);
     }
-    stuck_report(s);
     host->metric_set(host->ctx, s->metrics[METRIC_ITEMS], (int64_t)items);
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY], (int64_t)memory->used);
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY_LIMIT],
@@ -414,5 +383,6 @@ json_t *figures(struct storage *s)
         (void)json_object_set_new(stats, "calls", usage_calls(s));
     }
     (void)json_object_set_new(stats, "index_checks", index_checks_report(s));
+    (void)json_object_set_new(stats, "held", held_report(s));
     return stats;
 }

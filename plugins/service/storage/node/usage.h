@@ -74,6 +74,20 @@ static inline void usage_charge(struct kvs_request *req, const struct table *t)
     }
 }
 
+/* Has the request also counted for this table, after usage_charge for another one. */
+static inline void usage_charge_further(struct kvs_request *req, const struct table *t)
+{
+    struct kvs_further_usage *further;
+
+    if (req->usage == NULL || t->usage == NULL || !KVS_HAS(req, further_usage)) {
+        return;
+    }
+    further = kvs_arena_xcalloc(&req->arena, sizeof *further);
+    further->usage = &t->usage->cells[req->loop].calls.operations.usage;
+    further->next = req->further_usage;
+    req->further_usage = further;
+}
+
 /* Notes for the metadata leader that a procedure is called in this table. */
 static inline void usage_note_call(const struct table *t, struct kvs_slice procedure)
 {

@@ -576,6 +576,7 @@ static void read_some(struct batch_request *b, const struct table *t)
         return;
     }
     identify(b);
+    batch_count_items(b);
     if (b->is_transaction && b->count > 0) {
         transaction_of_batch(b, t);
     } else {

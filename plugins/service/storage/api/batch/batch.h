@@ -195,4 +195,11 @@ void batch_answer(struct batch_request *b);
 void result_render(struct kvs_buf *out, struct kvs_arena *arena, const struct write_op *op,
                    uint64_t limit);
 
+/* ---- counting.c ------------------------------------------------------------------------------ */
+
+/* For the hot keys and the slow requests. */
+void batch_count_items(const struct batch_request *b);
+/* Has a transaction counted for each of its tables, which must all exist. */
+void batch_count_tables(const struct batch_request *b);
+
 #endif

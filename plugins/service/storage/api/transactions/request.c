@@ -278,6 +278,8 @@ static void read_on(struct kvs_task *task)
         response_give(b, kvs_slice((const char[]){RESPONSE_RESULTS}, 1));
         kvs_complete(b->svc->host, b->req);
     } else if (!answer_forbidden(b) && !answer_invalid(b) && !answer_tables(b)) {
+        batch_count_tables(b);
+        batch_count_items(b);
         transaction_go(b);
     }
 }

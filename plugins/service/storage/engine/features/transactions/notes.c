@@ -14,7 +14,8 @@
 #include "kvs/hashing.h"
 
 #define LOOK_MS 1000u
-#define DUE_MAX 256u /* notes in one upkeep */
+#define OLD_MAX 1024u /* notes that partition_old_intents looks at */
+#define DUE_MAX 256u  /* notes in one upkeep */
 
 struct kvs_slice note_key(enum note_kind kind, uint64_t attempt, char room[NOTE_KEY_SIZE])
 {
@@ -299,14 +300,26 @@ void partition_notes_due(struct partition *p, void (*fn)(void *arg, const struct
     }
 }
 
-struct intent_figures partition_intents(const struct partition *p)
+uint64_t partition_intent_count(const struct partition *p)
 {
-    struct intent_figures figures = {holder_count(p, HOLDER_INTENT), 0};
-    const struct holder *h = figures.count == 0 ? NULL : TAILQ_FIRST(&p->holds->notes);
+    return holder_count(p, HOLDER_INTENT);
+}
 
-    while (h != NULL && h->kind != HOLDER_INTENT) {
-        h = TAILQ_NEXT(h, link);
+void partition_old_intents(const struct partition *p, uint64_t age_ms,
+                           void (*fn)(void *arg, const struct note_view *note, uint64_t age_ms),
+                           void *arg)
+{
+    const struct holder *h = p->holds == NULL ? NULL : TAILQ_FIRST(&p->holds->notes);
+    uint64_t now_ns = kvs_mono_ns(p->host);
+
+    for (uint32_t n = 0; h != NULL && n < OLD_MAX; n++, h = TAILQ_NEXT(h, link)) {
+        if (now_ns - h->since_ns <= age_ms * NS_PER_MS) {
+            return;
+        }
+        if (h->kind == HOLDER_INTENT) {
+            struct note_view view = view_of(h);
+
+            fn(arg, &view, (now_ns - h->since_ns) / NS_PER_MS);
+        }
     }
-    figures.oldest_ms = h == NULL ? 0 : (kvs_mono_ns(p->host) - h->since_ns) / NS_PER_MS;
-    return figures;
 }

@@ -141,10 +141,11 @@ struct note_view {
 void partition_notes_due(struct partition *p, void (*fn)(void *arg, const struct note_view *note),
                          void *arg);
 
-struct intent_figures {
-    uint64_t count, oldest_ms; /* the age of the oldest one, since this replica has it */
-};
-struct intent_figures partition_intents(const struct partition *p);
+uint64_t partition_intent_count(const struct partition *p);
+/* Calls fn for the intents that this replica has had for longer than age_ms, the oldest first. */
+void partition_old_intents(const struct partition *p, uint64_t age_ms,
+                           void (*fn)(void *arg, const struct note_view *note, uint64_t age_ms),
+                           void *arg);
 
 /* T12: the least time that a transaction of this partition can get. */
 uint64_t partition_floor(struct partition *p);
