@@ -143,7 +143,7 @@ void job_accepted(struct metadata *self, struct kvs_request *req, uint32_t kind,
         const struct meta_job *job = &s->jobs[i - 1];
 
         if (job->kind == kind && strcmp(job->node, node) == 0 && job->table == table &&
-            job->partition == partition) {
+            (kind != JOB_REASSIGN || job->partition == partition)) {
             kvs_response_header(req, "Location",
                                 kvs_arena_xprintf(&req->arena, "/v1/jobs/%" PRIu64, job->id));
             metadata_reply(self, req, 202, job_view(s, job));

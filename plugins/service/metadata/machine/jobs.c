@@ -414,6 +414,16 @@ void jobs_step(struct meta_work *w)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
+/* Lets a running removal of the server know what to go back to if it is canceled. */
+static void removal_note_drain(struct meta_work *w, const char *id, uint32_t is_drained)
+{
+    struct meta_job *removal = state_job_running(w->s, JOB_REMOVE, id);
+
+    if (removal != NULL && w->level >= KVS_LEVEL_KEPT_DRAINS) {
+        removal->is_drained = is_drained;
+    }
+}
+
 /* {"op":"node.drain","id"}: returns the job. */
 int job_drain(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
 {
@@ -436,6 +446,7 @@ int job_drain(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
     }
     memcpy(job->node, id, strlen(id) + 1);
     job->total = state_leads_movable(w->s, slot);
+    removal_note_drain(w, id, 1);
     *ret_id = job->id;
     node_drain_set(w, slot, n->drain | DRAIN_OPERATOR);
     return 0;
@@ -459,6 +470,7 @@ static void undrain(struct meta_work *w, const char *id)
     if (job != NULL) {
         job_end_canceled(w, job, state_job_left(w->s, job));
     }
+    removal_note_drain(w, id, 0);
     if (n != NULL) {
         node_drain_set(w, slot, n->drain & ~DRAIN_OPERATOR);
     }
@@ -516,6 +528,7 @@ int job_remove(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
     }
     memcpy(job->node, id, strlen(id) + 1);
     job->total = replicas_on(w->s, slot);
+    removal_note_drain(w, id, (n->drain & DRAIN_OPERATOR) != 0);
     *ret_id = job->id;
     if (n->state == NODE_FENCED) {
         (void)kept_abandon(w, slot);
@@ -615,7 +628,9 @@ static void remove_cancel(struct meta_work *w, struct meta_job *job)
         }
     }
     job_end_canceled(w, job, left);
-    undrain(w, job->node);
+    if (!job->is_drained) {
+        undrain(w, job->node);
+    }
 }
 
 /* Reverts the running moves that no reassignment has asked for, as far as possible. A removal
