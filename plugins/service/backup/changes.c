@@ -9,7 +9,6 @@
  * After a split, each partition continues from the last cursor of its parent (S8). So the new
  * series begins with the changes that the former one lacks, even after an outage of the archive.
  * So it does after a renaming (N6), where the numbers of the series go on under the new name. */
-#define _GNU_SOURCE /* memmem */
 #include "backup.h"
 #include "kvs/levels.h"
 
@@ -366,14 +365,6 @@ static int read_table(struct archiver *a, struct table *t, int *has_moved, struc
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
-/* Within keys and values, the quotes would be escaped. */
-static int has_transaction(const struct kvs_buf *pages)
-{
-    static const char MEMBER[] = ",\"transaction\":{";
-
-    return pages->len > 0 && memmem(pages->ptr, pages->len, MEMBER, strlen(MEMBER)) != NULL;
-}
-
 /* Other jobs fill a->changes during the calls of the store, so this one takes its pages along. */
 static int admit_transactions(struct archiver *a, struct kvs_error *err)
 {
@@ -395,6 +386,7 @@ static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, st
     if (a->changes.len >= PAGE_BYTES) {
         a->busy_until_ns = ns_after(a, 2 * a->conf->changes_every_ms);
     }
+    shares_note(a, t, &a->changes);
     if (!a->store->has_transactions && has_transaction(&a->changes)) {
         rc = admit_transactions(a, err);
         if (rc != 0) {
@@ -441,15 +433,16 @@ static void note_progress(struct archiver *a, struct table *t, uint64_t until_ms
     if (archive_number(before, "until") > now_ms + ARCHIVE_SKEW_MS) {
         note_set_back(a, before, now_ms);
     } else {
-        (void)json_object_set_new(a->progress, name,
-                                  json_pack("{s:I, s:I, s:I, s:I, s:O*, s:O*, s:O*}", "next",
-                                            (json_int_t)t->file_count, "from",
-                                            (json_int_t)first_moment(a, t), "until",
-                                            (json_int_t)until_ms, "history", (json_int_t)t->history,
-                                            "twice_from", json_object_get(before, "twice_from"),
-                                            "twice_until", json_object_get(before, "twice_until"),
-                                            "keys", json_object_get(before, "keys")));
+        (void)json_object_set_new(
+            a->progress, name,
+            json_pack(
+                "{s:I, s:I, s:I, s:I, s:O*, s:O*, s:O*, s:O*}", "next", (json_int_t)t->file_count,
+                "from", (json_int_t)first_moment(a, t), "until", (json_int_t)until_ms, "history",
+                (json_int_t)t->history, "twice_from", json_object_get(before, "twice_from"),
+                "twice_until", json_object_get(before, "twice_until"), "keys",
+                json_object_get(before, "keys"), "shares", json_object_get(before, "shares")));
     }
+    shares_keep(a, t, json_object_get(a->progress, name));
     keys_note(a, json_object_get(a->progress, name), former_key_id);
     keys_note(a, json_object_get(a->progress, name), t->key_id);
     if (t->has_lost_keys) {

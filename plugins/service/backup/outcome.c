@@ -37,7 +37,8 @@ static json_t *table_status(const struct archiver *a, const struct table *t)
     int fails = a->outcome.error.code != 0 &&
                 (a->store == NULL || !t->is_loaded || (t->copy.has_failed && !t->copy.is_waiting));
     json_t *o =
-        json_pack("{s:s, s:o*}", "name", t->series.table, "failing", fails ? json_true() : NULL);
+        json_pack("{s:s, s:o*, s:o*}", "name", t->series.table, "failing",
+                  fails ? json_true() : NULL, "shares_transactions_with", shares_names(a, t));
     uint64_t from_ms = first_moment(a, t);
 
     if (from_ms != 0 && from_ms <= t->saved_ms) {
@@ -86,27 +87,28 @@ static int lives_on(const struct archiver *a, const struct series *s)
 }
 
 /* Keeps the list short, at the expense of the table that was deleted first. */
-static void deleted_trim(json_t *by_name)
+static void deleted_trim(json_t *by_table)
 {
     const char *name, *first = NULL;
     uint64_t first_ms = UINT64_MAX;
     json_t *o;
 
-    json_object_foreach(json_object_size(by_name) > DELETED_MAX ? by_name : NULL, name, o)
+    json_object_foreach(json_object_size(by_table) > DELETED_MAX ? by_table : NULL, name, o)
     {
         first = archive_number(o, "until") < first_ms ? name : first;
-        first_ms = archive_number(json_object_get(by_name, first), "until");
+        first_ms = archive_number(json_object_get(by_table, first), "until");
     }
     if (first != NULL) {
-        (void)json_object_del(by_name, first);
+        (void)json_object_del(by_table, first);
     }
 }
 
-/* The deleted tables that can be restored, and of each name the last one; NULL if there are none.
- * An entry without `from` was written by release 0.10 or earlier. */
+/* The deleted tables that can be restored, of which several may have one name; NULL if there
+ * are none. An entry without `from` was written by release 0.10 or earlier. */
 static json_t *deleted_status(const struct archiver *a)
 {
-    json_t *by_name = json_object(), *list = NULL, *progress, *o;
+    json_t *by_table = json_object(), *list = NULL, *progress, *o;
+    char key[ARCHIVE_SERIES_SIZE];
     const char *name;
     struct series s;
 
@@ -115,22 +117,25 @@ static json_t *deleted_status(const struct archiver *a)
         uint64_t from_ms = archive_number(progress, "from");
         uint64_t until_ms = archive_number(progress, "until");
 
-        if ((from_ms != 0 || json_object_get(progress, "from") == NULL) && from_ms <= until_ms &&
-            series_parse(name, &s) &&
-            until_ms > archive_number(json_object_get(by_name, s.table), "until") &&
+        if ((from_ms == 0 && json_object_get(progress, "from") != NULL) || from_ms > until_ms ||
+            !series_parse(name, &s)) {
+            continue;
+        }
+        (void)snprintf(key, sizeof key, "%s.%" PRIu32, s.table, s.table_id);
+        if (until_ms > archive_number(json_object_get(by_table, key), "until") &&
             !is_archived(a, &s) && !lives_on(a, &s)) {
-            (void)json_object_set_new(by_name, s.table,
+            (void)json_object_set_new(by_table, key,
                                       json_pack("{s:s, s:o*, s:I}", "name", s.table, "from",
                                                 if_known(from_ms), "until", (json_int_t)until_ms));
-            deleted_trim(by_name);
+            deleted_trim(by_table);
         }
     }
-    json_object_foreach(by_name, name, o)
+    json_object_foreach(by_table, name, o)
     {
         list = list != NULL ? list : json_array();
         (void)json_array_append(list, o);
     }
-    json_decref(by_name);
+    json_decref(by_table);
     return list;
 }
 

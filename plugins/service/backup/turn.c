@@ -28,6 +28,7 @@ static void tables_free(const struct archiver *a, struct table *t)
 
         json_decref(t->definition);
         json_decref(t->stored_definition);
+        json_decref(t->shares);
         json_decref(t->cursors);
         copy_clear(&t->copy);
         kvs_buf_fini(&t->pass.files);
