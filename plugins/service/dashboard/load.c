@@ -404,8 +404,10 @@ static void on_dropped(struct ask *a, int rc)
     struct load *l = KVS_CONTAINER_OF(a, struct load, drop);
 
     if (rc != 0 || (a->call.status >= 300 && a->call.status != 404)) {
-        KVS_LOG(host_of(l), KVS_LOG_WARN, "table_left", "table=%s: delete it yourself",
-                l->fill.table);
+        KVS_LOG(host_of(l), KVS_LOG_WARN, "table_left", "table=%s retrying=true", l->fill.table);
+        leftovers_add(a->d, l->fill.table);
+    } else {
+        leftovers_forget(a->d, l->fill.table);
     }
     end(l);
 }
@@ -420,8 +422,10 @@ static void drop_table(struct load *l)
     l->drop.call.method = l->drop_method;
     l->drop.call.timeout_ms = TIMEOUT_MS;
     l->drop.done = on_dropped;
-    if (!l->own || ask_send(&l->drop, NULL) != 0) {
+    if (!l->own) {
         end(l);
+    } else if (ask_send(&l->drop, NULL) != 0) {
+        on_dropped(&l->drop, KVS_EUNREACHABLE);
     }
 }
 
@@ -466,6 +470,9 @@ void load_begin(struct run *run)
     struct load *l = run->work;
     const struct kvs_host *host = run->d->host;
 
+    if (l->own) {
+        leftovers_remember(run->d, l->fill.table);
+    }
     l->timer = host->timer_start(host->ctx, TELL_MS, TELL_MS, tell, run);
     fill_begin(&l->fill);
 }
@@ -571,7 +578,7 @@ int load_new(struct run *run, const json_t *settings, struct kvs_error *err)
 
         host->random(host->ctx, &n, sizeof n);
         l->own = 1;
-        (void)snprintf(l->fill.table, sizeof l->fill.table, "load-test-%08" PRIx32, n);
+        (void)snprintf(l->fill.table, sizeof l->fill.table, LOAD_TABLE_PREFIX "%08" PRIx32, n);
     }
     return rc != 0 ? rc : workers_new(l, err);
 }

@@ -37,11 +37,17 @@ struct runs {
     void (*drained)(void *arg);
     void *drained_arg;
     struct room room;
+    struct leftovers leftovers;
 };
 
 struct room *runs_room(struct dashboard *d)
 {
     return &d->runs->room;
+}
+
+struct leftovers *runs_leftovers(struct dashboard *d)
+{
+    return &d->runs->leftovers;
 }
 
 /* ---- files ----------------------------------------------------------------------------------- */
@@ -68,8 +74,7 @@ static void save_run(struct kvs_work *work)
     kvs_free(host, &dashboard_memory, s, sizeof *s);
 }
 
-/* Saves the text in the file of a run, or deletes the file. */
-static void save(struct dashboard *d, uint32_t kind, uint64_t id, struct kvs_slice text)
+void runs_save(struct dashboard *d, const char *name, struct kvs_slice text)
 {
     struct save *s =
         d->runs->queue == NULL ? NULL : kvs_calloc(d->host, &dashboard_memory, sizeof *s);
@@ -80,10 +85,19 @@ static void save(struct dashboard *d, uint32_t kind, uint64_t id, struct kvs_sli
     s->d = d;
     kvs_buf_init(&s->text, d->host, &dashboard_memory);
     kvs_buf_append(&s->text, text.ptr, text.len);
-    (void)snprintf(s->path, sizeof s->path, FOLDER "/%s-%" PRIu64 ".json", KINDS[kind].name, id);
+    (void)snprintf(s->path, sizeof s->path, FOLDER "/%s", name);
     s->work.reply_loop = KVS_LOOP_NONE;
     s->work.run = save_run;
     d->host->queue_submit(d->host->ctx, d->runs->queue, &s->work);
+}
+
+/* Saves the text in the file of a run, or deletes the file. */
+static void save(struct dashboard *d, uint32_t kind, uint64_t id, struct kvs_slice text)
+{
+    char name[PATH_SIZE - sizeof FOLDER];
+
+    (void)snprintf(name, sizeof name, "%s-%" PRIu64 ".json", KINDS[kind].name, id);
+    runs_save(d, name, text);
 }
 
 /* ---- runs ------------------------------------------------------------------------------------ */
@@ -191,6 +205,7 @@ static int on_name(void *arg, const char *name)
     uint32_t kind;
     json_t *o;
 
+    leftovers_take_file(d, name);
     for (kind = 0; kind < RUN_KINDS; kind++) {
         size_t n = strlen(KINDS[kind].name), end = strcspn(name, ".");
 
@@ -237,8 +252,11 @@ int runs_start(struct dashboard *d, struct kvs_error *err)
     (void)pthread_mutex_init(&d->runs->lock, NULL);
     rc = kvs_fs_make_folder(fs, FOLDER, err);
     rc = rc != 0 ? rc : fs->list(fs->ctx, FOLDER, on_name, d, err);
-    return rc != 0 ? rc
-                   : d->host->queue_new(d->host->ctx, "dashboard-runs", 0, &d->runs->queue, err);
+    rc = rc != 0 ? rc : d->host->queue_new(d->host->ctx, "dashboard-runs", 0, &d->runs->queue, err);
+    if (rc == 0) {
+        d->host->run_on(d->host->ctx, RUNS_LOOP, leftovers_start, d);
+    }
+    return rc;
 }
 
 void runs_drain(struct dashboard *d, void (*done)(void *arg), void *arg)
@@ -264,9 +282,10 @@ void runs_drain(struct dashboard *d, void (*done)(void *arg), void *arg)
 
 static void stop_on_loop(void *arg)
 {
-    struct kvs_queue **queue = arg;
+    struct dashboard *d = arg;
 
-    *queue = NULL; /* results from now on are not saved */
+    leftovers_stop(d);
+    d->runs->queue = NULL; /* results from now on are not saved */
 }
 
 void runs_stop(struct dashboard *d)
@@ -274,7 +293,7 @@ void runs_stop(struct dashboard *d)
     struct kvs_queue *queue = d->runs == NULL ? NULL : d->runs->queue;
 
     if (queue != NULL) {
-        d->host->run_on(d->host->ctx, RUNS_LOOP, stop_on_loop, &d->runs->queue);
+        d->host->run_on(d->host->ctx, RUNS_LOOP, stop_on_loop, d);
         d->host->queue_free(d->host->ctx, queue);
     }
 }

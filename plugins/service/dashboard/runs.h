@@ -9,6 +9,7 @@
  *   rows.c     mock data: products, users, orders
  *   load.c     load tests: clients on all loops
  *   leaders.c  where their requests go
+ *   leftovers.c  deletes the tables that they could not delete themselves
  *
  * The state of a run is a JSON object. RUNS_LOOP, which does the work, updates it regularly. The
  * final state is also saved in DATA_DIR/dashboard. */
@@ -57,6 +58,9 @@ uint32_t runs_need(struct kvs_slice path);
 void runs_serve(struct dashboard *d, struct kvs_request *req, const struct user *user);
 
 struct room *runs_room(struct dashboard *d);
+struct leftovers *runs_leftovers(struct dashboard *d);
+/* Writes a file of the dashboard's folder in the background. Without a text, deletes it. */
+void runs_save(struct dashboard *d, const char *name, struct kvs_slice text);
 /* Stops a run as failed. Any loop. */
 void run_abort(struct run *run);
 int run_stopped(const struct run *run);
@@ -91,6 +95,29 @@ void mock_begin(struct run *run);
 /* Frees run->work. Called after the end of a run, or when the plugin is freed. */
 void load_free(struct run *run);
 void mock_free(struct run *run);
+
+/* ---- leftovers.c: on RUNS_LOOP --------------------------------------------------------------- */
+
+#define LOAD_TABLE_PREFIX "load-test-"
+#define LOAD_TABLE_SIZE   (sizeof LOAD_TABLE_PREFIX + 8)
+#define LEFTOVERS_MAX     16u /* further ones are deleted after a restart */
+
+struct leftovers {
+    struct ask ask; /* must be first */
+    struct kvs_timer *timer;
+    uint32_t count, is_asking, is_stopped;
+    char tables[LEFTOVERS_MAX][LOAD_TABLE_SIZE], method[64];
+};
+
+/* A load test is about to create this table, or has deleted it. */
+void leftovers_remember(struct dashboard *d, const char *table);
+void leftovers_forget(struct dashboard *d, const char *table);
+/* Deletes the table of a load test that has ended, as soon as the cluster allows it. */
+void leftovers_add(struct dashboard *d, const char *table);
+/* For each file of the dashboard's folder, before leftovers_start. */
+void leftovers_take_file(struct dashboard *d, const char *name);
+void leftovers_start(void *dashboard);
+void leftovers_stop(struct dashboard *d);
 
 /* ---- room.c: on RUNS_LOOP -------------------------------------------------------------------- */
 
