@@ -3,6 +3,7 @@ import { render } from 'preact';
 import { App } from './app.tsx';
 import { guardDoubleClicks } from './lib/clicks.ts';
 import { startClock } from './lib/connection.ts';
+import { guardRunningWork } from './lib/work.ts';
 import './style/tokens.css';
 import './style/base.css';
 import './style/frame.css';
@@ -17,4 +18,5 @@ import './style/narrow.css';
 
 startClock();
 guardDoubleClicks();
+guardRunningWork();
 render(<App />, document.body);

@@ -47,6 +47,10 @@ def test_operations_on_servers(own):
     play(own, "production/servers")
 
 
+def test_data_while_leaders_are_killed(own):
+    play(own, "production/data")
+
+
 def test_without_sticky_sessions(own):
     own.balancer.sh(
         "sed -i /stick/d /etc/haproxy/haproxy.cfg; systemctl restart haproxy"

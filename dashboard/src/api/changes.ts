@@ -4,7 +4,7 @@
  * poll. */
 import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { callJson, Problem } from './http.ts';
+import { asProblem, callJson } from './http.ts';
 import { pause } from './patience.ts';
 
 const REST_MS = 1000; // minimum time between two refreshes
@@ -21,33 +21,48 @@ export interface Follower {
   hidden: () => boolean; // the page is not visible
   ended: () => boolean;
   onChange: () => void;
+  /* Changes up to this time may have been missed. Infinity: they are being missed now. */
+  onDoubt: (until: number) => void;
 }
 
-/* Calls `onChange` when the table has changed. After a failure, continues with new changes only;
- * the next poll of the page shows what was missed. Returns after a 404: the table was deleted. */
+/* Calls `onChange` when the table has changed. While the page is hidden or requests fail, the cursor
+ * is kept, so that no change goes unnoticed. Returns after a 404: the table was deleted. */
 export async function follow(table: string, f: Follower): Promise<void> {
   const path = `/v1/tables/${table}/changes?values=false`;
   let after = '';
+  let missedUntil = 0;
+  let wasAway = false;
 
   while (!f.ended()) {
     try {
-      if (f.hidden()) {
-        after = '';
+      if (after && f.hidden()) {
+        wasAway = true;
         await f.pause(REST_MS);
         continue;
       }
-      const page = await f.ask(after ? `${path}&wait=10s&after=${after}` : path);
+      const wait = wasAway ? '' : '&wait=10s';
+      const page = await f.ask(after ? `${path}${wait}&after=${after}` : path);
+      const hasChanged = page.changes.length > 0;
 
-      if (page.changes.length > 0 && !f.ended()) {
+      missedUntil = wasAway && !after ? Date.now() : missedUntil;
+      after = hasChanged && wasAway ? (await f.ask(path)).next : page.next; // skips the backlog
+      if (wasAway) {
+        f.onDoubt(missedUntil);
+      }
+      wasAway = false;
+      if (hasChanged && !f.ended()) {
         f.onChange();
         await f.pause(REST_MS);
       }
-      after = page.next;
     } catch (e) {
-      if (e instanceof Problem && e.status === 404) {
+      const { status } = asProblem(e);
+
+      if (status === 404 || f.ended()) {
         return;
       }
-      after = '';
+      after = status === 400 || status === 410 ? '' : after;
+      wasAway = true;
+      f.onDoubt(Infinity);
       await f.pause(RETRY_MS);
     }
   }
@@ -56,22 +71,28 @@ export async function follow(table: string, f: Follower): Promise<void> {
 /* When this page last heard of a change of each table that it follows. */
 export const changedAt = signal<Record<string, number>>({});
 
+/* Up to when it may have missed changes of each. */
+export const doubtUntil = signal<Record<string, number>>({});
+
 export function useChanges(table: string, onChange: () => void): void {
   useEffect(() => {
-    let ended = false;
+    const ending = new AbortController(); // browsers have only six connections for each server
+    const onDoubt = (until: number) => (doubtUntil.value = { ...doubtUntil.value, [table]: until });
 
     void follow(table, {
-      ask: (path) => callJson<Changes>('GET', path),
+      ask: (path) => callJson<Changes>('GET', path, { signal: ending.signal }),
       pause,
       hidden: () => document.hidden,
-      ended: () => ended,
+      ended: () => ending.signal.aborted,
       onChange: () => {
         changedAt.value = { ...changedAt.value, [table]: Date.now() };
         onChange();
       },
+      onDoubt,
     });
     return () => {
-      ended = true;
+      ending.abort();
+      onDoubt(Date.now());
     };
   }, [table]);
 }

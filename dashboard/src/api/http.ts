@@ -44,6 +44,12 @@ export class Problem extends Error {
   }
 }
 
+/* Whatever was thrown, without the name of its class. */
+export const asProblem = (e: unknown): Problem =>
+  e instanceof Problem
+    ? e
+    : new Problem({ code: 'page', detail: e instanceof Error ? e.message : String(e) });
+
 /* undefined: not known yet; null: signed out. */
 export const session = signal<Session | null | undefined>(undefined);
 
@@ -139,9 +145,17 @@ export async function callJson<T>(method: string, path: string, options?: Option
   return data as T;
 }
 
+/* If the cluster does not say what a guest may do, the pages offer all that the role allows. */
+async function withRights(user: Session): Promise<Session> {
+  const asked = user.guest && callJson<{ tables: string; deny?: string }>('GET', '/v1/whoami');
+  const rights = asked && (await asked.catch(() => undefined));
+
+  return rights ? { ...user, isLimited: rights.tables !== '*', isDenied: !!rights.deny } : user;
+}
+
 export async function resume(): Promise<void> {
   try {
-    session.value = await callJson<Session>('GET', '/session');
+    session.value = await withRights(await callJson<Session>('GET', '/session'));
   } catch (e) {
     if (!(e instanceof Problem) || e.status !== 401) {
       throw e;
@@ -151,7 +165,9 @@ export async function resume(): Promise<void> {
 }
 
 export async function signIn(name: string, password: string): Promise<void> {
-  session.value = await callJson<Session>('POST', '/session', { json: { name, password } });
+  const user = await callJson<Session>('POST', '/session', { json: { name, password } });
+
+  session.value = await withRights(user);
   lostSession.value = undefined;
 }
 

@@ -3,7 +3,7 @@
  * What an operation would change on each server, from a dry run. The address names the operation:
  * #overview?plan=balance, or #overview?plan=split&table=orders&partitions=16. */
 import { useEffect } from 'preact/hooks';
-import { may } from '../lib/access.ts';
+import { may, mayForCluster } from '../lib/access.ts';
 import { requireSame, type Facts } from '../lib/asSeen.ts';
 import { bytes, many } from '../lib/format.ts';
 import { route, text } from '../lib/route.ts';
@@ -136,7 +136,8 @@ const PLANS: Record<string, (arg: (name: string) => string) => Promise<Plan>> = 
 export function usePlan(): Answer<Plan> | null {
   const address = route.value;
   const arg = (name: string) => text(address, name);
-  const load = may('operator') && Object.hasOwn(PLANS, arg('plan')) && PLANS[arg('plan')];
+  const isAllowed = (arg('plan') === 'balance' ? mayForCluster : may)('operator');
+  const load = isAllowed && Object.hasOwn(PLANS, arg('plan')) && PLANS[arg('plan')];
   const key = `plan ${['plan', 'table', 'partitions'].map(arg).join(' ')}`;
   const answer = usePoll(load ? key : null, 0, load ? () => load(arg) : undefined);
   const version = usePoll<ClusterMap>(load ? '/v1/metadata' : null).data?.version;

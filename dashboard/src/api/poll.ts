@@ -5,7 +5,7 @@
  * page continues to show with its age. */
 import { signal, type Signal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
-import { call, Problem } from './http.ts';
+import { asProblem, call, type Problem } from './http.ts';
 
 const WAIT_MAX_MS = 15_000;
 const KEPT_MAX = 64;
@@ -77,7 +77,7 @@ export class Poll<T> {
       this.answer.value = { data, at: Date.now() };
       wait = waitAfter(0, Math.max(this.everyMs, REST * (Date.now() - began)));
     } catch (e) {
-      const error = e instanceof Problem ? e : new Problem({ code: 'page', detail: String(e) });
+      const error = asProblem(e);
 
       this.failures++;
       /* After a 404, discard the last value: what it describes no longer exists. After other

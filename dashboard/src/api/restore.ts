@@ -8,9 +8,9 @@ import { parseExact } from '../lib/items/json.ts';
 import { joined } from '../lib/redis/frames.ts';
 import { encode } from '../lib/route.ts';
 import { crc32c, FORMAT, RECENT_BEGIN } from './backup.ts';
-import { call, callJson, Problem } from './http.ts';
+import { asProblem, call, callJson, Problem } from './http.ts';
 import { itemBytes, itemName, itemPath, keyBytes } from './items.ts';
-import { callOnce, patiently, randomId, runBatch, throwIfFailed } from './patience.ts';
+import { callOnce, patiently, pause, randomId, runBatch, throwIfFailed } from './patience.ts';
 import type { Item, Table } from './types.ts';
 
 const BATCH_LINES = 5000;
@@ -18,6 +18,10 @@ const BATCH_BYTES = 1024 ** 2; // the item of a longer line is sent alone, witho
 const LINE_MAX = 100 * 1024 ** 2; // the longest value, with every byte escaped
 const ALIVE_MS = 15_000; // the cluster deletes the copy if nobody asks for the restore
 const LIBRARY = '%FFl'; // begins the key of a library of Redis functions
+
+const SCAN_POLL_MS = 500;
+
+export const LOSE_RETRIES = 'Leave out the fingerprints of recent writes';
 
 const utf8 = new TextDecoder();
 const invalid = () => new Problem({ status: 400, code: 'invalid_backup' });
@@ -147,6 +151,7 @@ export interface Plan extends Omit<Begun, 'id' | 'state' | 'table'> {
   count: number; // of the lines with items
   segments: number; // of the first line
   request: { table: Table; existing: 'refuse' | 'replace' };
+  losesRetries?: boolean; // the traces of recent writes are left out
 }
 
 const begin = (name: string, json: object, query = '') =>
@@ -238,13 +243,19 @@ function reachOf({ partition, of }: TraceList, saved: Table, copy: Table): numbe
 
 /* With them, the restored table does not apply the retry of a recent write again. */
 async function writeTraces(plan: Plan, { id, table }: Begun, list: TraceList): Promise<void> {
-  if (list.until <= Date.now() || list.traces === '') {
+  if (plan.losesRetries || list.until <= Date.now() || list.traces === '') {
     return;
   }
   for (const partition of reachOf(list, plan.request.table, table)) {
     const path = `/v1/tables/${plan.name}/backup/traces?partition=${partition}&restore=${id}`;
 
-    await patiently(() => call('POST', path, { body: new Blob([list.traces]) }));
+    await patiently(() => call('POST', path, { body: new Blob([list.traces]) })).catch(
+      ({ status, message }: Problem) => {
+        const detail = `${stopped(message)} Try again later, or choose “${LOSE_RETRIES}”`;
+
+        throw new Problem({ status, code: 'fingerprints_refused', detail });
+      },
+    );
   }
 }
 
@@ -304,9 +315,33 @@ export async function restore(plan: Plan, told: (share: number) => void): Promis
     /* If the cluster has ended the restore, its refusal to cancel says why. */
     const why = await call('DELETE', path).catch((problem: Problem) => problem);
     const { status, code, message } =
-      why instanceof Problem && why.status === 409 ? why : (e as Problem);
+      why instanceof Problem && why.status === 409 ? why : asProblem(e);
 
     throw new Problem({ status, code, detail: `${stopped(message)} Nothing was restored` });
   }
   await patiently(() => call('POST', path, { json: { keep_as, more: true }, long: true }));
+}
+
+/* A restored table has all its items, even if they break a unique index. This waits for the scan that
+ * finds those. `told` may throw to stop waiting. */
+export async function duplicatesOf(
+  name: string,
+  told: () => void,
+): Promise<NonNullable<Table['duplicates']>> {
+  for (;;) {
+    const table = await patiently(() => callJson<Table>('GET', `/v1/tables/${name}`));
+
+    if (!table.scan) {
+      return table.duplicates ?? [];
+    }
+    try {
+      told();
+    } catch {
+      throw new Problem({
+        code: 'canceled',
+        detail: `${name} is restored. Its page will name the duplicates that the scan finds`,
+      });
+    }
+    await pause(SCAN_POLL_MS);
+  }
 }

@@ -6,11 +6,12 @@
 import { signal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { changedAt } from './changes.ts';
-import { Problem } from './http.ts';
-import { listPath, PAGE_SIZE, readPage, type Page } from './items.ts';
+import { asProblem, type Problem } from './http.ts';
+import { itemName, listPath, PAGE_SIZE, readPage, type Page } from './items.ts';
 import { liveItems } from './live.ts';
 import { patiently, pause } from './patience.ts';
 import { refresh } from './poll.ts';
+import type { Item } from './types.ts';
 import { addDecimals } from '../lib/items/decimals.ts';
 import type { Question } from '../lib/items/question.ts';
 
@@ -22,6 +23,7 @@ export interface Progress extends Page {
   count: number;
   examined: number;
   at: number; // when the scan began
+  isFollowed?: boolean; // a live query has changed the items, so `examined` is not about them
 }
 
 export interface Scan {
@@ -69,9 +71,6 @@ export function scanAgain(): void {
 
 type State = Omit<Scan, 'stop'>;
 
-const problemOf = (e: unknown) =>
-  e instanceof Problem ? e : new Problem({ code: 'page', detail: String(e) });
-
 interface Search {
   table: string;
   raw: Question;
@@ -86,6 +85,15 @@ async function untilDue(table: string, last: Progress, tookMs: number, signal: A
   } while (!signal.aborted && (document.hidden || !mayBeOld()));
 }
 
+const namesOf = (items: Item[]) => JSON.stringify(items.map(itemName));
+
+/* The rows of an index or a table that no longer exists are not shown. */
+function failure(last: Progress, e: unknown): Omit<State, 'running'> {
+  const error = asProblem(e);
+
+  return { progress: error.status === 404 ? undefined : last, isLive: false, error };
+}
+
 /* Yields the later states of a search that has ended. A result that fits on one page comes from a
  * live query. A longer one would have to be kept whole for that, so its page is searched again. */
 async function* sequels({ table, raw }: Search, last: Progress, signal: AbortSignal) {
@@ -95,12 +103,15 @@ async function* sequels({ table, raw }: Search, last: Progress, signal: AbortSig
     try {
       if (!raw['cursor'] && !last.next) {
         for await (const items of liveItems(table, raw, signal)) {
-          last = { ...last, items, at: Date.now() };
+          const isFollowed = last.isFollowed || namesOf(items) !== namesOf(last.items);
+
+          last = { ...last, items, isFollowed, at: Date.now() };
           yield { progress: last, isLive: true };
         }
       }
-    } catch {
-      yield { progress: last, isLive: false }; // the next search says why, if it fails too
+    } catch (e) {
+      /* After other failures, the next search says why, if it fails too. */
+      yield asProblem(e).status === 404 ? failure(last, e) : { progress: last, isLive: false };
     }
     await untilDue(table, last, tookMs, signal);
     try {
@@ -115,7 +126,7 @@ async function* sequels({ table, raw }: Search, last: Progress, signal: AbortSig
       tookMs = Date.now() - last.at;
       yield { progress: last, isLive: true };
     } catch (e) {
-      yield { progress: last, isLive: false, error: problemOf(e) };
+      yield failure(last, e);
     }
   }
 }
@@ -128,7 +139,7 @@ async function* states(path: string, signal: AbortSignal, search?: Search): Asyn
       yield { progress, running: true };
     }
   } catch (e) {
-    yield { progress, running: false, error: problemOf(e) };
+    yield { progress, running: false, error: asProblem(e) };
     return;
   }
   yield { progress, running: false, isLive: Boolean(search) };

@@ -4,7 +4,7 @@
  * stays as it was, so each server is asked, and the map is corrected by the responses. */
 import { useMemo } from 'preact/hooks';
 import { asResponding, nodeAsResponding } from '../lib/cluster/leaderless.ts';
-import { call, type Problem } from './http.ts';
+import { call, callJson, type Problem } from './http.ts';
 import { usePoll, type Answer } from './poll.ts';
 import type { ClusterMap, Node, Quorum, Responses } from './types.ts';
 
@@ -72,4 +72,38 @@ export function useQuorum(): Answer<Quorum> {
   );
 
   return data && !error && data.leader === leader && data.term === term ? { ...own, data } : own;
+}
+
+export interface Removal {
+  id: string;
+  others: string[]; // the members
+}
+
+const removalIn = ({ members }: Quorum, id: string): Removal | null =>
+  members.length === 0 || members.some((m) => m.id === id)
+    ? null
+    : { id, others: members.map((m) => m.id) };
+
+/* Does not wait for members that are down, if another one knows a leader. */
+function askMembers({ id, members }: Quorum): Promise<Removal | null> {
+  const told = members
+    .filter((m) => m.id !== id)
+    .map(async (m) => {
+      const quorum = await callJson<Quorum>('GET', `/v1/nodes/${m.id}/quorum`);
+
+      return quorum.leader ? removalIn(quorum, id) : Promise.reject(new Error('no leader'));
+    });
+
+  return Promise.any(told).catch(() => null);
+}
+
+/* Whether the server that this dashboard asks was removed from the quorum. Often nobody has told it,
+ * and it only misses its leader. */
+export function useRemoval(): Removal | null {
+  const own = usePoll<Quorum>('/v1/quorum').data;
+  const asked = usePoll(own?.leader === null ? `removal of ${own.id}` : null, 3000, () =>
+    askMembers(own!),
+  );
+
+  return (own?.leader === null && (removalIn(own, own.id) ?? asked.data)) || null;
 }

@@ -12,6 +12,9 @@ export interface Session {
   cluster: string;
   guest?: boolean; // known to the cluster, not to the dashboard's users file
   token?: boolean; // a guest who has signed in with an API token
+  /* These two are set by the pages, from /v1/whoami. */
+  isLimited?: boolean; // to some tables
+  isDenied?: boolean; // some Redis commands
   download?: string; // the folder of the server, if it runs from an unpacked archive
 }
 
@@ -49,6 +52,7 @@ export interface Reason {
   mends_in_ms?: number;
   advice?: string;
   part_of?: string; // the table whose reason covers this partition, too
+  waits_for?: string; // the partition that decides the transaction which holds items of the table
 }
 
 export interface Cluster {
@@ -213,6 +217,7 @@ export interface ArchivedTable {
   from?: number;
   until?: number;
   backup_at?: number;
+  shares_transactions_with?: string[];
 }
 
 export interface Archive {

@@ -24,6 +24,7 @@ interface Props {
   onAct: (fields: FormData) => Promise<void>;
   onClose: () => void;
   onInput?: () => void;
+  onCancel?: () => void; // while there is work that can be cancelled
 }
 
 export function Form(props: Props) {
@@ -52,6 +53,11 @@ export function Form(props: Props) {
         <button type="button" class="btn" onClick={() => onClose()}>
           {close}
         </button>
+        {props.onCancel && (
+          <button type="button" class="btn" onClick={props.onCancel}>
+            Cancel it
+          </button>
+        )}
         {props.said !== undefined && <span role="status">{props.said}</span>}
       </div>
       {trouble ? trouble(action.error) : <Trouble error={action.error} />}

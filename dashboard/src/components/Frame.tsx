@@ -7,9 +7,9 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { session, signOut, warnings } from '../api/http.ts';
 import { refresh, usePoll, type Answer } from '../api/poll.ts';
-import { useQuorum } from '../api/servers.ts';
+import { useQuorum, useRemoval } from '../api/servers.ts';
 import type { Cluster, Quorum, Role, Severity } from '../api/types.ts';
-import { may } from '../lib/access.ts';
+import { mayForCluster } from '../lib/access.ts';
 import { downMembers } from '../lib/cluster/map.ts';
 import { now, stale } from '../lib/connection.ts';
 import { clock, short, span } from '../lib/format.ts';
@@ -17,10 +17,12 @@ import { subjectsOf, troubledServers } from '../lib/cluster/health.ts';
 import { route } from '../lib/route.ts';
 import { theme, toggleTheme } from '../lib/theme.ts';
 import { useAction } from '../lib/action.ts';
+import { Removed } from './cluster/Removed.tsx';
 import { Icon, Mark } from './Icon.tsx';
 import { Search } from './Search.tsx';
 import { Trouble } from './State.tsx';
 import { Warnings } from './Warnings.tsx';
+import { Works } from './Works.tsx';
 
 const GROUPS: [string, string][][] = [
   [['overview', 'Overview']],
@@ -50,7 +52,8 @@ const GROUPS: [string, string][][] = [
 /* Pages that need a role, because they show keys of requests or names of users. */
 const NEEDS: Record<string, Role> = { requests: 'operator', users: 'admin' };
 
-const groups = () => GROUPS.map((group) => group.filter(([page]) => may(NEEDS[page] ?? 'viewer')));
+const groups = () =>
+  GROUPS.map((group) => group.filter(([page]) => mayForCluster(NEEDS[page] ?? 'viewer')));
 
 const TYPING = 'input, textarea, select';
 
@@ -110,7 +113,8 @@ function troubles(
 }
 
 function Links({ cluster }: { cluster: Cluster | undefined }) {
-  const quorum = useQuorum().data;
+  const { data } = useQuorum();
+  const quorum = cluster && data;
 
   return (
     <nav aria-label="Pages">
@@ -196,6 +200,7 @@ effect(() => {
 
 export function Frame({ children }: { children: ComponentChildren }) {
   const answer = usePoll<Cluster>('/v1/cluster');
+  const removal = useRemoval();
   const open = useSignal(false);
   const searching = useSignal(false);
   const leaving = useAction();
@@ -239,7 +244,7 @@ export function Frame({ children }: { children: ComponentChildren }) {
         <button class="btn find-all" onClick={() => (searching.value = true)}>
           Search <kbd>/</kbd>
         </button>
-        <Links cluster={answer.data} />
+        <Links cluster={removal ? undefined : answer.data} />
         <div class="foot">
           <button
             class="btn bare"
@@ -259,7 +264,8 @@ export function Frame({ children }: { children: ComponentChildren }) {
       <main ref={main} tabIndex={-1}>
         <Banner />
         <Warnings texts={warnings.value} onClose={() => (warnings.value = [])} />
-        <article>{children}</article>
+        <Works />
+        <article>{removal ? <Removed {...removal} /> : children}</article>
       </main>
       {searching.value && (
         <Search pages={groups().flat()} onClose={() => (searching.value = false)} />

@@ -5,6 +5,7 @@ import { callJson } from '../api/http.ts';
 import { refresh, usePoll } from '../api/poll.ts';
 import { findTable } from '../api/tables.ts';
 import type { LoadTest, Table } from '../api/types.ts';
+import { mayForCluster } from '../lib/access.ts';
 import { useAction } from '../lib/action.ts';
 import { apiDuration, sizeOf, textOf } from '../lib/fields.ts';
 import { count, exactBytes } from '../lib/format.ts';
@@ -79,7 +80,7 @@ export function LoadForm({
         <TableChoice
           tables={tables.data?.tables ?? []}
           value={settings?.table ?? ''}
-          none="temporary table"
+          none={mayForCluster('operator') ? 'temporary table' : undefined}
         />
         <label>
           <span>Reads and writes</span>

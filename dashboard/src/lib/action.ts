@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * The state of a change that the user requested: busy while it runs, then its error, if any. */
-import { useState } from 'preact/hooks';
-import { Problem } from '../api/http.ts';
+ * The state of a change that the user requested: busy while it runs, then its error, if any.
+ * If its form is gone by then, the frame shows the error. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { asProblem, type Problem } from '../api/http.ts';
+import { reportFailure } from './work.ts';
 
 export interface Action {
   busy: boolean;
@@ -14,6 +16,7 @@ export interface Action {
 export function useAction(): Action {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<Problem | undefined>();
+  const isOpen = useRef(true);
 
   async function run(what: () => Promise<void>): Promise<void> {
     setBusy(true);
@@ -21,10 +24,12 @@ export function useAction(): Action {
     try {
       await what();
     } catch (e) {
-      setError(e instanceof Problem ? e : new Problem({ code: 'page', detail: String(e) }));
+      (isOpen.current ? setError : reportFailure)(asProblem(e));
     } finally {
       setBusy(false);
     }
   }
+
+  useEffect(() => () => void (isOpen.current = false), []);
   return { busy, error, run, clear: () => setError(undefined) };
 }

@@ -7,18 +7,21 @@ import { parseDuration, parseSize } from './format.ts';
 
 export const textOf = (fields: FormData, name: string) => String(fields.get(name) ?? '').trim();
 
-/* A number or size from a field of a form. */
-export function sizeOf(fields: FormData, name: string, label: string): number {
-  const value = parseSize(textOf(fields, name).replace(/\/s$/, ''));
+export function wholeOf(text: string, label: string): number {
+  const value = parseSize(text.replace(/\/s$/, ''));
 
   if (value === null) {
     throw new Problem({
       code: 'value',
-      detail: `${label} must be a number or a size, such as 1,000 or 64 MiB`,
+      detail: `${label} must be a whole number or a size, such as 1,000 or 64 MiB`,
     });
   }
   return value;
 }
+
+/* A number or size from a field of a form. */
+export const sizeOf = (fields: FormData, name: string, label: string): number =>
+  wholeOf(textOf(fields, name), label);
 
 /* The same for a field that may be empty. */
 export const optionalSizeOf = (fields: FormData, name: string, label: string) =>

@@ -158,13 +158,16 @@ const FACTORS = new Map([
   ...UNITS.map((unit, i): [string, number] => [unit, 1024 ** i]),
 ]);
 
-/* "100 B", "4 KiB", "1,000" as a whole number; null: invalid. */
+/* "100 B", "4 KiB", "1,000" as a whole number; null: invalid. Only sizes such as "1.1 KiB" are
+ * rounded, because the pages show them like that. */
 export function parseSize(text: string): number | null {
   const [, digits, unit] =
     /^((?:\d+|\d{1,3}(?:,\d{3})+)(?:\.\d+)?)\s*(\w*)$/.exec(text.trim()) ?? [];
   const factor = FACTORS.get(unit ?? '');
+  const exact = digits && factor ? Number(digits.replaceAll(',', '')) * factor : NaN;
+  const isWhole = Math.abs(exact - Math.round(exact)) < 1e-6;
 
-  return digits && factor ? Math.round(Number(digits.replaceAll(',', '')) * factor) : null;
+  return isWhole || (digits && factor && unit!.endsWith('iB')) ? Math.round(exact) : null;
 }
 
 const UNIT_MS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };

@@ -3,8 +3,9 @@
  * Combines samples of several servers. */
 export interface Sampled {
   table: string;
-  key?: string; // absent for a batch or a list
+  key?: string; // absent for a list
   key_base64?: string;
+  key_hash?: string; // of the whole key, if only its beginning is known
 }
 
 export interface Told {
@@ -17,7 +18,7 @@ export interface Told {
 
 const SHOWN = 15;
 const LEAST = 3; // fewer may be a coincidence
-export const HOT = 0.01; // share of all requests
+export const HOT = 0.01; // share of all operations
 
 /* With fewer samples, a key with that share would not be noticed. */
 export const isEnough = (servers: Told[]) =>
@@ -35,7 +36,7 @@ export const isOwn = ({ method, table, caller = '' }: Told['slow'][number], user
   (OF_ITEMS.test(method) && (caller === user || caller.includes('/'))) ||
   table.startsWith('load-test-');
 
-/* Returns the keys with the most requests. Samples are converted to rates first: each server has
+/* Returns the keys with the most operations. Samples are converted to rates first: each server has
  * the same number of samples, which cover a shorter time if the server is busy. */
 export function hottest(servers: Told[], now = Date.now()): { of: Sampled; share: number }[] {
   const rates = new Map<string, { of: Sampled; rate: number; samples: number }>();
@@ -46,7 +47,7 @@ export function hottest(servers: Told[], now = Date.now()): { of: Sampled; share
 
     all += t.samples / seconds;
     for (const h of t.hot.filter((x) => x.key !== undefined || x.key_base64 !== undefined)) {
-      const name = JSON.stringify([h.table, h.key, h.key_base64]);
+      const name = JSON.stringify([h.table, h.key, h.key_base64, h.key_hash]);
       const sum = rates.get(name) ?? { of: h, rate: 0, samples: 0 };
 
       sum.rate += h.samples / seconds;

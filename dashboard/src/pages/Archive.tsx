@@ -33,7 +33,7 @@ function Rows({ tables, deleted }: { tables: ArchivedTable[]; deleted: ArchivedT
       </thead>
       <tbody>
         {[...tables, ...deleted].map((t, i) => (
-          <tr key={`${t.name} ${i < tables.length}`}>
+          <tr key={`${t.name} ${i < tables.length || t.until}`}>
             <td>
               {i < tables.length ? (
                 <a href={href('tables', { table: t.name })}>{t.name}</a>

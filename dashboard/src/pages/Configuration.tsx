@@ -24,12 +24,12 @@ import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
 import { Segments } from '../components/Segments.tsx';
 import { Empty, Loaded, Trouble } from '../components/State.tsx';
-import { may } from '../lib/access.ts';
+import { mayForCluster } from '../lib/access.ts';
 import { useAction } from '../lib/action.ts';
 import { useAsSeen, useFirst } from '../lib/asSeen.ts';
-import { apiDuration } from '../lib/fields.ts';
+import { apiDuration, wholeOf } from '../lib/fields.ts';
 import { useFocus } from '../lib/focus.ts';
-import { count, exactBytes, many, parseSize } from '../lib/format.ts';
+import { count, exactBytes, many } from '../lib/format.ts';
 import { go, href, route, text } from '../lib/route.ts';
 
 function Editor({ setting, onDone }: { setting: Setting; onDone: () => void }) {
@@ -44,7 +44,7 @@ function Editor({ setting, onDone }: { setting: Setting; onDone: () => void }) {
     void action.run(async () => {
       const all = await callJson<{ configuration: Setting[] }>('GET', '/v1/configuration');
       const now = all.configuration.find((s) => s.name === seen.name)!;
-      const typed = to && (seen.unit === 'number' ? (parseSize(to) ?? to) : apiDuration(to));
+      const typed = to && (seen.unit === 'number' ? wholeOf(to, 'the value') : apiDuration(to));
 
       asSeen({ 'The value': shown(seen, seen.value) }, { 'The value': shown(now, now.value) });
       await callJson('PATCH', '/v1/configuration', { json: { [setting.name]: typed } });
@@ -115,7 +115,7 @@ function SettingRow({ setting: s }: { setting: Setting }) {
     <tr>
       {name}
       <td data-l="Value">
-        {may('admin') ? (
+        {mayForCluster('admin') ? (
           <button
             class="btn bare value"
             aria-label={`Change ${s.name}, ${s.value}`}

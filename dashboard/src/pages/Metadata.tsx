@@ -9,7 +9,7 @@ import { FinishRemoval, useHalfRemoved } from '../components/cluster/FinishRemov
 import { Head } from '../components/Head.tsx';
 import { Health } from '../components/Icon.tsx';
 import { Loaded } from '../components/State.tsx';
-import { may } from '../lib/access.ts';
+import { mayForCluster } from '../lib/access.ts';
 import { downMembers } from '../lib/cluster/map.ts';
 import { count, listed, many } from '../lib/format.ts';
 
@@ -90,11 +90,13 @@ export function Metadata() {
   return (
     <>
       <Head title="Metadata servers" text={q && summary(q)}>
-        {q?.leader && q.members.filter((m) => m.role === 'voter').length > 1 && may('admin') && (
-          <Act onAct={() => callJson('POST', '/v1/quorum/transfer', { json: {} })}>
-            Transfer leadership
-          </Act>
-        )}
+        {q?.leader &&
+          q.members.filter((m) => m.role === 'voter').length > 1 &&
+          mayForCluster('admin') && (
+            <Act onAct={() => callJson('POST', '/v1/quorum/transfer', { json: {} })}>
+              Transfer leadership
+            </Act>
+          )}
       </Head>
       <Loaded answer={answer}>
         {(quorum) => (

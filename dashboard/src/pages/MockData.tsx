@@ -14,7 +14,8 @@ import { Empty, Loaded, Trouble } from '../components/State.tsx';
 import { InUse } from '../components/tables/InUse.tsx';
 import { may, mayManage } from '../lib/access.ts';
 import { useAction } from '../lib/action.ts';
-import { count, moment, parseSize, span } from '../lib/format.ts';
+import { sizeOf } from '../lib/fields.ts';
+import { count, moment, span } from '../lib/format.ts';
 import { href, route, text } from '../lib/route.ts';
 
 const KINDS = ['products', 'users', 'orders'] as const;
@@ -22,7 +23,7 @@ const KINDS = ['products', 'users', 'orders'] as const;
 interface Settings {
   kind: string;
   table: string;
-  count: number | null;
+  count: number;
   seed: number;
 }
 
@@ -63,7 +64,7 @@ function Maker() {
     const settings = {
       kind: kind.value,
       table: String(fields.get('table') || kind.value),
-      count: parseSize(String(fields.get('count'))),
+      count: sizeOf(fields, 'count', 'the number of rows'),
       seed: Number(fields.get('seed')),
     };
     const table = await findTable(settings.table);

@@ -95,10 +95,11 @@ function List({ all }: { all: Partition[] }) {
     `${name} ${count(named.filter(FILTERS[key]).length)}`,
   ];
   const address = (change: Record<string, string>) => href('partitions', { find, show, ...change });
+  const nameLength = list.reduce((n, p) => Math.max(n, p.name.length), 0);
   const every = find === '' ? 'Every partition' : 'Every matching partition';
 
   return (
-    <section>
+    <section style={{ '--name': `${nameLength}ch` }}>
       <div class="query lanes-query">
         <Segments
           label="Show"
@@ -170,7 +171,10 @@ export function Partitions() {
             </Empty>
           ) : (
             <>
-              <div class="balance">
+              <div
+                class="balance"
+                style={{ '--name': `${Math.max(...map.nodes.map((n) => n.id.length))}ch` }}
+              >
                 <Balance
                   nodes={map.nodes
                     .filter((n) => n.state !== 'removed')

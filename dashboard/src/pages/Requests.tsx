@@ -40,9 +40,13 @@ function Key({ of }: { of: Sampled }) {
     of.key === undefined && of.key_base64 === undefined ? '' : nameOf(of.key, of.key_base64);
 
   return (
-    <a class="mono" href={hrefRaw('items', { table: of.table, key })}>
+    <a
+      class="mono"
+      href={hrefRaw('items', { table: of.table, [of.key_hash ? 'prefix' : 'key']: key })}
+    >
       {of.table}
       {key && `/${readable(unpercent(key))}`}
+      {of.key_hash && '…'}
     </a>
   );
 }
@@ -98,7 +102,7 @@ function Hot({ servers }: { servers: Map<string, Told> }) {
     return (
       <p class="quiet">
         {isEnough([...servers.values()])
-          ? `No key gets more than ${HOT * 100} % of the requests.`
+          ? `No key gets more than ${HOT * 100} % of the operations.`
           : 'There have been too few requests to tell whether a key is hot.'}
       </p>
     );
@@ -108,16 +112,16 @@ function Hot({ servers }: { servers: Map<string, Told> }) {
       <thead>
         <tr>
           <th>Hottest keys</th>
-          <th class="num">Share of requests</th>
+          <th class="num">Share of operations</th>
         </tr>
       </thead>
       <tbody>
         {list.map((h) => (
-          <tr key={`${h.of.table} ${h.of.key ?? h.of.key_base64}`}>
+          <tr key={`${h.of.table} ${h.of.key ?? h.of.key_base64} ${h.of.key_hash}`}>
             <td>
               <Key of={h.of} />
             </td>
-            <td class="num" data-l="Share of requests">
+            <td class="num" data-l="Share of operations">
               {(h.share * 100).toFixed(h.share < 0.1 ? 1 : 0)} %
             </td>
           </tr>
@@ -145,7 +149,7 @@ export function Requests() {
     <>
       <Head
         title="Slow requests"
-        text="The slowest requests of the last 15 to 30 minutes. Hot keys are estimated from samples."
+        text="The slowest requests of the last 15 to 30 minutes. Hot keys are estimated from samples, in which each operation of a batch or a transaction counts."
       />
       {map && (ids.length === 0 || answer.data?.size === 0) ? (
         <Empty

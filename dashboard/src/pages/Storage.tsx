@@ -15,7 +15,7 @@ import { Health } from '../components/Icon.tsx';
 import { ServerDetail } from '../components/cluster/ServerDetail.tsx';
 import { Spark } from '../components/charts/Spark.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
-import { may } from '../lib/access.ts';
+import { mayForCluster } from '../lib/access.ts';
 import { startStorage } from '../lib/advice.ts';
 import { loadsOf, partitionsOf, standing, type Load } from '../lib/cluster/map.ts';
 import { bytes, count, many, perSecond, span } from '../lib/format.ts';
@@ -266,7 +266,7 @@ export function Storage() {
   return (
     <>
       <Head title="Storage servers" text={nodes.length > 0 && summary(nodes, loads)}>
-        {nodes.length > 1 && may('operator') && (
+        {nodes.length > 1 && mayForCluster('operator') && (
           <a class="btn" href={href('overview', { plan: 'balance' })}>
             Plan a balance
           </a>

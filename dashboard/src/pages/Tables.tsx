@@ -17,7 +17,7 @@ import { LongList } from '../components/LongList.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
 import { TableDetail } from '../components/tables/TableDetail.tsx';
 import { TableForm } from '../components/tables/TableForm.tsx';
-import { may } from '../lib/access.ts';
+import { may, mayReplace } from '../lib/access.ts';
 import { worstOf } from '../lib/cluster/map.ts';
 import { count, many } from '../lib/format.ts';
 import { go, here, href, route, text } from '../lib/route.ts';
@@ -179,9 +179,11 @@ export function Tables() {
       <a class="btn" href={here({ new: 'table', table: undefined })}>
         New table
       </a>
-      <a class="btn" href={here({ new: 'restored', table: undefined })}>
-        Restore
-      </a>
+      {mayReplace() && (
+        <a class="btn" href={here({ new: 'restored', table: undefined })}>
+          Restore
+        </a>
+      )}
     </>
   );
 

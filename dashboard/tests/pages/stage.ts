@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * What the tests of a file share: servers and a browser, which end with the last of them. */
-import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page, Route } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, vi } from 'vitest';
 import { Killer, KILLS_LEADERS } from './failover.ts';
 import {
@@ -97,8 +97,33 @@ export class Stage<T extends Servers> {
     });
 
     expect(answer.ok, `${method} ${path}: ${answer.status}`).toBe(true);
-    return (await answer.json()) as A;
+    return (answer.status === 204 ? undefined : await answer.json()) as A;
   }
 }
 
 export const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+
+export const see = (page: Page, text: string | RegExp) => page.getByText(text).first().waitFor();
+
+/* Keeps the page's requests for these addresses waiting. `arrived` says that there is one. */
+export async function holdBack(page: Page, url: RegExp) {
+  let release!: () => void;
+  let note!: () => void;
+  const released = new Promise<void>((done) => (release = done));
+  const arrived = new Promise<void>((done) => (note = done));
+
+  await page.route(url, async (route: Route) => {
+    note();
+    await released;
+    await route.fallback().catch(() => {}); // the page may have been closed meanwhile
+  });
+  return { arrived, release };
+}
+
+/* Chooses Back up on the page of a table, and returns the file. */
+export async function backUp(page: Page): Promise<string> {
+  const download = page.waitForEvent('download');
+
+  await button(page, 'Back up').click();
+  return (await download).path();
+}

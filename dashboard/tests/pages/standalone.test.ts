@@ -91,7 +91,7 @@ test('a full table takes items again when its limit is raised, and gets an index
   await page.getByLabel('Partitions').fill('1');
   await page.getByLabel('Maximum number of items').fill('many');
   await page.getByRole('button', { name: 'Create table' }).click();
-  await see(page, 'The number of items must be a number');
+  await see(page, 'The number of items must be a whole number');
   await page.getByLabel('Maximum number of items').fill('1');
   await page.getByRole('button', { name: 'Create table' }).click();
   await see(page, '1 item, 1 MiB per value');

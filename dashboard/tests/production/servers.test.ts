@@ -1,53 +1,22 @@
 /* SPDX-License-Identifier: MIT
  *
  * What the pages do to the servers of tests/production, which runs this file. */
-import { execSync } from 'node:child_process';
-import type { Page } from 'playwright-core';
 import { beforeAll, beforeEach, expect, test } from 'vitest';
-import type {
-  Cluster,
-  ClusterMap,
-  Job,
-  Node,
-  PluginOption,
-  Quorum,
-  Table,
-} from '../../src/api/types.ts';
+import type { Cluster, ClusterMap, Job, Node, Quorum, Table } from '../../src/api/types.ts';
 import { GIVEN, signIn, until, visit } from '../pages/harness.ts';
-import { button, Stage } from '../pages/stage.ts';
+import { button, see, Stage } from '../pages/stage.ts';
+import { eventually, serverOf, sh, systemctl } from './machines.ts';
 
 const IDS = ['standalone-1', 'kvs-2', 'kvs-3', 'kvs-4', 'kvs-5'];
 const stage = new Stage(async () => GIVEN!);
 const ask = stage.ask.bind(stage);
-const sh = (command: string) =>
-  execSync(command, { encoding: 'utf8', shell: 'bash', stdio: 'pipe' });
-const see = (page: Page, text: string | RegExp) => page.getByText(text).first().waitFor();
 const stateOf = async (id: string) => (await ask<Node>(`/v1/nodes/${id}`)).state;
 const jobs = async () => (await ask<{ jobs: Job[] }>('/v1/jobs')).jobs;
 const isIdle = async () => (await jobs()).every((j) => j.state !== 'running');
 const set = (settings: object) => ask('/v1/configuration', 'PATCH', settings);
 
-/* Also repeats a request that fails, as during a failover. */
-const eventually = <T>(answer: T, question: () => Promise<T>) =>
-  expect.poll(question, { timeout: 120_000, interval: 200 }).toEqual(answer);
-
 const partition = async (table: string) =>
   (await ask<Pick<ClusterMap, 'partitions'>>(`/v1/tables/${table}/partitions`)).partitions[0]!;
-
-const systemctl = (verb: string, id: string) =>
-  sh(
-    id === IDS[0]
-      ? `ssh kvs-1 systemctl ${verb} kvs@standalone`
-      : `ssh ${id} systemctl ${verb} kvs@join`,
-  );
-
-/* The server to which the balancer has tied this browser. */
-async function serverOf(page: Page): Promise<string> {
-  const answer = await page.request.get(`${stage.servers.dashboard}/v1/plugins`);
-  const { node } = (await answer.json()) as { node: PluginOption[] };
-
-  return String(node.find((option) => option.name === 'id')!.value);
-}
 
 beforeAll(async () => {
   await set({ leader_imbalance_max: 100 }); // only a button gives leaderships back
@@ -95,7 +64,7 @@ test('the commands on the pages work as printed', async () => {
     .waitFor();
   sh(await printed('kvsctl encryption'));
   await page.goto(stage.address('users'));
-  const machine = (await serverOf(page)).replace('standalone', 'kvs');
+  const machine = (await serverOf(page, stage.servers.dashboard)).replace('standalone', 'kvs');
 
   sh(`echo bob-password | ssh ${machine} ${(await printed('user new')).replace('NAME', 'bob')}`);
   await signIn((await visit(stage.browser, stage.address('tables'))).page, 'bob');
@@ -199,7 +168,7 @@ test('mock data can be stopped', async () => {
 
 test('when its server fails, the page says so, and the user signs in at another', async () => {
   const { page } = await stage.open('viewer', 'overview');
-  const id = await serverOf(page);
+  const id = await serverOf(page, stage.servers.dashboard);
 
   systemctl('kill --signal=KILL', id);
   await see(page, 'You signed in at another server');
@@ -207,12 +176,12 @@ test('when its server fails, the page says so, and the user signs in at another'
   await page.getByRole('heading', { name: `${id} is down` }).waitFor();
   systemctl('start', id);
   await see(page, 'The cluster is healthy');
-  expect(await serverOf(page)).not.toBe(id);
+  expect(await serverOf(page, stage.servers.dashboard)).not.toBe(id);
 });
 
 test('a replica that is out of sync is elected, and the lost server is removed', async () => {
   const { page, errors } = await stage.open('admin', 'overview');
-  const own = await serverOf(page);
+  const own = await serverOf(page, stage.servers.dashboard);
   const { members } = await ask<Quorum>('/v1/quorum');
   const other = (role: string) => members.find((m) => m.role === role && m.id !== own)!.id;
   const [lost, behind] = [other('standby'), other('voter')];

@@ -8,6 +8,7 @@ type Answer = { changes: unknown[]; next: string } | Problem;
 async function play(answers: Answer[], more: Partial<Follower> = {}) {
   const asked: string[] = [];
   const pauses: number[] = [];
+  const doubts: number[] = [];
   let refreshed = 0;
 
   await follow('notes', {
@@ -24,9 +25,10 @@ async function play(answers: Answer[], more: Partial<Follower> = {}) {
     hidden: () => false,
     ended: () => asked.length >= answers.length,
     onChange: () => refreshed++,
+    onDoubt: (until) => doubts.push(until),
     ...more,
   });
-  return { asked, pauses, refreshed };
+  return { asked, pauses, doubts, refreshed };
 }
 
 test('waits behind its cursor, and refreshes when something changed', async () => {
@@ -43,7 +45,7 @@ test('waits behind its cursor, and refreshes when something changed', async () =
 
 test('begins again after a failure, later', async () => {
   const gone = new Problem({ status: 410, code: 'changes_gone' });
-  const { asked, pauses } = await play([
+  const { asked, pauses, doubts } = await play([
     { changes: [], next: 'a' },
     gone,
     { changes: [], next: 'b' },
@@ -51,6 +53,20 @@ test('begins again after a failure, later', async () => {
 
   expect(asked).toEqual(['', '&wait=10s&after=a', '']);
   expect(pauses).toEqual([10_000]);
+  expect(doubts).toEqual([Infinity, expect.toSatisfy((until) => until > 0 && until < Infinity)]);
+});
+
+test('keeps its cursor while the network is cut, and then skips the backlog', async () => {
+  const { asked, doubts, refreshed } = await play([
+    { changes: [], next: 'a' },
+    new Problem({ code: 'no_answer' }),
+    { changes: [{}], next: 'b' },
+    { changes: [], next: 'z' },
+    { changes: [], next: 'z' },
+  ]);
+
+  expect(asked).toEqual(['', '&wait=10s&after=a', '&after=a', '', '&wait=10s&after=z']);
+  expect([doubts, refreshed]).toEqual([[Infinity, 0], 1]);
 });
 
 test('ends with the table, and with servers that know no changes', async () => {

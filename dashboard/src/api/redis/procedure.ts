@@ -75,9 +75,13 @@ export async function send(
 const post = async (path: string, verb: Verb, body: BodyInit) =>
   repliesOf(await send(path, verb, body));
 
+/* The pages use scripts of their own, whose digests and lines mean nothing to the user. */
+const plainText = ({ message }: Error) =>
+  message.replace(/ script: \w+, on @user_script:\d+\.$/, '').replace(/^(ERR|WRONGTYPE) /, '');
+
 export function orThrow(reply: Reply): Reply {
   if (reply instanceof Error) {
-    throw new Problem({ status: 409, code: 'redis', detail: reply.message });
+    throw new Problem({ status: 409, code: 'redis', detail: plainText(reply) });
   }
   return reply;
 }

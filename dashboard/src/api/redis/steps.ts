@@ -4,7 +4,7 @@
  * partition makes a plan, each partition is scanned slice by slice, and the first one merges the
  * partial results. That may lead to a further round, as for scores. FRAME_STEP in
  * sdk/internal/redis/redis_frame.h has the format. */
-import { nameOf } from '../../lib/redis/commands.ts';
+import { nameOf, SYNTAX } from '../../lib/redis/commands.ts';
 import {
   cursorsOf,
   outputOf,
@@ -24,7 +24,9 @@ const TOO_LARGE =
   'ERR this search is too large for the console: ask for less, or use a Redis client';
 const TOO_SLOW = 'ERR the search was stopped, because it took too long';
 
-export const hasSteps = (words: Word[]) => nameOf(words).startsWith('FT.');
+/* A server that gets a step of an unknown command concludes that it lacks a plugin. */
+export const hasSteps = (words: Word[]) =>
+  nameOf(words).startsWith('FT.') && SYNTAX.has(nameOf(words));
 
 export async function executeInSteps(table: Table, words: Word[], allowed: Verb): Promise<Reply> {
   const verb = /^FT\.(SEARCH|INFO|_LIST)$/.test(nameOf(words)) ? 'read' : allowed;

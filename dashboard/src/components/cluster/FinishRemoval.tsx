@@ -6,7 +6,7 @@ import { callJson } from '../../api/http.ts';
 import { refresh, usePoll } from '../../api/poll.ts';
 import { useMap } from '../../api/servers.ts';
 import type { Job, Quorum } from '../../api/types.ts';
-import { may } from '../../lib/access.ts';
+import { mayForCluster } from '../../lib/access.ts';
 import { Confirm } from '../Confirm.tsx';
 import { Icon } from '../Icon.tsx';
 
@@ -50,7 +50,7 @@ export function FinishRemoval({ id }: { id: string }) {
           survive the failure of one.
         </Confirm>
       ) : (
-        may('admin') && (
+        mayForCluster('admin') && (
           <button class="btn" onClick={() => (asks.value = true)}>
             Finish the removal
           </button>

@@ -3,7 +3,7 @@ import { callJson } from '../../api/http.ts';
 import type { Partitions } from '../../api/partitions.ts';
 import { usePoll } from '../../api/poll.ts';
 import type { ClusterMap, Job } from '../../api/types.ts';
-import { may } from '../../lib/access.ts';
+import { mayForCluster } from '../../lib/access.ts';
 import { copyOf, isMovedBy, progressOf, type Copy } from '../../lib/cluster/jobs.ts';
 import { now } from '../../lib/connection.ts';
 import { bytes, count, listed, many, span, stopped } from '../../lib/format.ts';
@@ -122,7 +122,7 @@ export function JobProgress({ job }: { job: Job }) {
 }
 
 export function CancelJob({ job }: { job: Job }) {
-  return job.state === 'running' && may('operator') ? (
+  return job.state === 'running' && mayForCluster('operator') ? (
     <Act onAct={() => callJson('POST', `/v1/jobs/${job.id}/cancel`)}>Cancel</Act>
   ) : null;
 }

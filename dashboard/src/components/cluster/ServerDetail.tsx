@@ -10,7 +10,7 @@ import { refresh, usePoll } from '../../api/poll.ts';
 import { saveServer, savingText } from '../../api/snapshot.ts';
 import { useMap } from '../../api/servers.ts';
 import type { Job, Node } from '../../api/types.ts';
-import { may } from '../../lib/access.ts';
+import { mayForCluster } from '../../lib/access.ts';
 import { listed, moment } from '../../lib/format.ts';
 import { lineOf, type Figure, type Line, type Past } from '../../lib/charts/history.ts';
 import { Act } from '../Act.tsx';
@@ -93,7 +93,7 @@ function Actions({ node, leaves, onRemove }: ActionsProps) {
 
   return (
     <div class="acts">
-      {up && saves !== undefined && may('operator') && (
+      {up && saves !== undefined && mayForCluster('operator') && (
         <Act
           title="Makes the next start of this server faster. To copy data elsewhere, use kvsctl backup."
           onAct={async (say) => {
@@ -107,7 +107,7 @@ function Actions({ node, leaves, onRemove }: ActionsProps) {
           Snapshot now
         </Act>
       )}
-      {up && !leaves && may('operator') && (
+      {up && !leaves && mayForCluster('operator') && (
         <Act
           title={
             draining
@@ -119,7 +119,7 @@ function Actions({ node, leaves, onRemove }: ActionsProps) {
           {draining ? 'Return to service' : 'Drain'}
         </Act>
       )}
-      {!leaves && may('admin') && (
+      {!leaves && mayForCluster('admin') && (
         <button class="btn danger" onClick={onRemove}>
           Remove
         </button>

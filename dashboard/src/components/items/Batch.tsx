@@ -14,6 +14,7 @@ import { useDraft } from '../../lib/draft.ts';
 import { count, many } from '../../lib/format.ts';
 import { stringifyExact } from '../../lib/items/json.ts';
 import { hexRows } from '../../lib/items/keys.ts';
+import { useWorker } from '../../lib/work.ts';
 import { Form } from '../Form.tsx';
 import { Icon } from '../Icon.tsx';
 
@@ -56,6 +57,12 @@ function Outcome({ result }: { result: Result }) {
 
 const SHOWN = 200;
 
+function summaryOf(results: Result[]): string {
+  const { length } = results.filter((result) => result.status >= 400);
+
+  return `${many(results.length, 'operation')}, ${length === 0 ? 'all succeeded' : `${count(length)} failed`}.`;
+}
+
 /* Shows all results, or only those that failed if there are many. */
 function Outcomes({ results }: { results: Result[] }) {
   const all = results.map((result, i) => ({ result, line: i + 1 }));
@@ -63,10 +70,7 @@ function Outcomes({ results }: { results: Result[] }) {
 
   return (
     <div role="status">
-      <p>
-        {many(results.length, 'operation')},{' '}
-        {failed.length === 0 ? 'all succeeded' : `${count(failed.length)} failed`}.
-      </p>
+      <p>{summaryOf(results)}</p>
       <ol class="results">
         {(all.length > SHOWN ? failed : all).slice(0, SHOWN).map(({ result, line }) => (
           <li key={line} value={line}>
@@ -82,25 +86,28 @@ export function Batch({ table, onDone }: { table: Table; onDone: () => void }) {
   const form = useRef<HTMLFormElement>(null);
   const draft = useDraft(`${table.name} batch`, form);
   const text = useSignal(draft.of('operations'));
-  const atomic = useSignal(false);
+  const worker = useWorker();
   const results = useSignal<Result[]>([]);
   const writes = may('writer');
 
-  async function run(): Promise<void> {
+  async function run(isAtomic: boolean): Promise<string> {
     results.value = [];
     results.value = await runBatch<Result>(
-      `/v1/tables/${table.name}/${writes ? 'batch' : 'batch/read'}?atomic=${atomic.value}`,
+      `/v1/tables/${table.name}/${writes ? 'batch' : 'batch/read'}?atomic=${isAtomic}`,
       operationsOf(text.value),
     );
     refresh(`/v1/tables/${table.name}/`);
     scanAgain();
+    return summaryOf(results.value);
   }
 
   return (
     <Form
       act="Run"
       form={form}
-      onAct={run}
+      onAct={async (fields) =>
+        void (await worker.run(`The batch for ${table.name}`, () => run(fields.has('atomic'))))
+      }
       onClose={onDone}
       onInput={draft.keep}
       after={results.value.length > 0 && <Outcomes results={results.value} />}
@@ -122,11 +129,7 @@ export function Batch({ table, onDone }: { table: Table; onDone: () => void }) {
         />
       </label>
       <label>
-        <input
-          type="checkbox"
-          checked={atomic.value}
-          onChange={(e) => (atomic.value = e.currentTarget.checked)}
-        />
+        <input type="checkbox" name="atomic" />
         All or nothing (a transaction)
       </label>
     </Form>

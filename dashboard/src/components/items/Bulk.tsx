@@ -20,6 +20,7 @@ import { count, many, manyFirst } from '../../lib/format.ts';
 import { testsExistence } from '../../lib/items/filter.ts';
 import { route, text } from '../../lib/route.ts';
 import { save } from '../../lib/save.ts';
+import { useWorker, type Say } from '../../lib/work.ts';
 import { Confirm } from '../Confirm.tsx';
 import { Form } from '../Form.tsx';
 import { Segments } from '../Segments.tsx';
@@ -43,21 +44,30 @@ function Filter() {
 
 export function ExportForm({ table, onDone }: Props) {
   const format = useSignal<Format>('ndjson');
-  const told = useSignal('');
+  const worker = useWorker();
 
-  async function run(): Promise<void> {
-    const { file, whole } = await exportItems(table, route.value.raw, format.value, (n) => {
-      told.value = `${many(n, 'item')} …`;
+  async function run(say: Say): Promise<string> {
+    const kind = format.value;
+    let n = 0;
+    const { file, whole } = await exportItems(table, route.value.raw, kind, (soFar) => {
+      n = soFar;
+      say(`${many(n, 'item')} …`);
     });
 
-    save(file, `${table.name}.${format.value}`);
-    told.value = whole
-      ? `${told.value.replace(' …', '')} saved.`
+    save(file, `${table.name}.${kind}`);
+    return whole
+      ? `${many(n, 'item')} saved.`
       : `Only the first ${count(ITEMS_MAX)} items were saved. For all of them use kvsctl export.`;
   }
 
   return (
-    <Form act="Export" said={told.value} onAct={run} onClose={onDone}>
+    <Form
+      act="Export"
+      said={worker.said}
+      onAct={async () => void (await worker.run(`The export of ${table.name}`, run, true))}
+      onClose={onDone}
+      onCancel={worker.cancel}
+    >
       <h2>Export these items</h2>
       <p class="quiet">
         The file has the whole value of each item.
@@ -89,11 +99,25 @@ export function DeleteForm({ table, onDone }: Props) {
   const found = useSignal<Awaited<ReturnType<typeof deletionsOf>> | null>(null);
   const told = useSignal('');
   const counting = useAction();
+  const worker = useWorker();
   const tally = useRef<Tally>(null);
   const soFarText = useSignal(''); // after an interruption
   const soFar = useSignal(0);
   const n = found.value?.deletions.length ?? 0;
   const whole = found.value?.whole;
+
+  async function run(): Promise<string> {
+    tally.current ??= { deleted: 0, gone: 0, changed: 0, open: [...found.value!.deletions] };
+    try {
+      await deleteAll(table.name, tally.current);
+      told.value = tallyText(tally.current);
+      return told.value;
+    } finally {
+      soFarText.value = tallyText(tally.current);
+      refresh(`/v1/tables/${table.name}/`);
+      scanAgain();
+    }
+  }
 
   useEffect(() => {
     let closed = false;
@@ -110,7 +134,7 @@ export function DeleteForm({ table, onDone }: Props) {
           throw new Error('the form was closed');
         }
         soFar.value = items;
-      });
+      }).catch((e: unknown) => (closed ? null : Promise.reject(e)));
     });
     return () => void (closed = true);
   }, []);
@@ -138,17 +162,7 @@ export function DeleteForm({ table, onDone }: Props) {
       act={`Delete ${many(n, 'item')}`}
       keep="Keep"
       onKeep={onDone}
-      onAct={async () => {
-        tally.current ??= { deleted: 0, gone: 0, changed: 0, open: [...found.value!.deletions] };
-        try {
-          await deleteAll(table.name, tally.current);
-          told.value = tallyText(tally.current);
-        } finally {
-          soFarText.value = tallyText(tally.current);
-          refresh(`/v1/tables/${table.name}/`);
-          scanAgain();
-        }
-      }}
+      onAct={async () => void (await worker.run(`The deletion in ${table.name}`, run))}
     >
       <b>
         Delete {whole ? 'all' : 'the first'} {many(n, 'item')} found in {table.name}?

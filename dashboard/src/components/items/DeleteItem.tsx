@@ -8,6 +8,7 @@ import type { Table } from '../../api/types.ts';
 import { useFirst } from '../../lib/asSeen.ts';
 import { readable } from '../../lib/items/keys.ts';
 import { Confirm } from '../Confirm.tsx';
+import { ChangedSince } from './ChangedSince.tsx';
 
 const CHANGED =
   'Nothing was deleted, because the item has changed. To delete it as it is now, choose Keep, and then Delete again.';
@@ -42,12 +43,7 @@ export function DeleteItem({ table, found, children, onChange, onClose }: Props)
         <b>Delete {readable(keyBytes(name))}?</b> This cannot be undone.
       </Confirm>
       {found.item.version !== seen.version && (
-        <>
-          <p class="warn" role="status">
-            Since you chose Delete, this item was changed. This is its value now:
-          </p>
-          {children}
-        </>
+        <ChangedSince since="you chose Delete">{children}</ChangedSince>
       )}
     </>
   );

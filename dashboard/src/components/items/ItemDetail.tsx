@@ -190,7 +190,9 @@ export function ItemDetail({ table, name, onChange }: Props) {
               onChange();
             }
           }}
-        />
+        >
+          {found && <Value table={table} found={found} />}
+        </ItemForm>
       </>
     );
   }

@@ -3,6 +3,7 @@
  * Writes an item. A new one is written only if its key is unused, an existing one only if it has
  * not been changed in the meantime. */
 import { useSignal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import {
   itemBytes,
@@ -14,6 +15,7 @@ import {
   type Put,
 } from '../../api/items.ts';
 import { Problem } from '../../api/http.ts';
+import { refresh } from '../../api/poll.ts';
 import type { Item, Table } from '../../api/types.ts';
 import { useAction } from '../../lib/action.ts';
 import { useFirst } from '../../lib/asSeen.ts';
@@ -22,15 +24,18 @@ import { apiDuration } from '../../lib/fields.ts';
 import { compact, faultOf, placeOf, pretty } from '../../lib/items/json.ts';
 import { decode, percent, typed } from '../../lib/items/keys.ts';
 import { breaksOf, CR_MARK, fromField, toField, type Breaks } from '../../lib/items/lines.ts';
+import { isDatabase } from '../../lib/redis/databases.ts';
 import { Form } from '../Form.tsx';
 import { Icon } from '../Icon.tsx';
 import { Kept } from '../Kept.tsx';
 import { Segments } from '../Segments.tsx';
 import { Trouble } from '../State.tsx';
+import { ChangedSince } from './ChangedSince.tsx';
 
 interface Props {
   table: Table;
   item?: Item; // as it is now, if it exists
+  children?: ComponentChildren; // its present value
   onDone: (name?: ItemName) => void;
 }
 
@@ -75,7 +80,16 @@ function editableText(item: Item | undefined): string | null {
   return text !== null && breaksOf(text) ? text : null;
 }
 
-export function ItemForm({ table, item: present, onDone }: Props) {
+function conflictText(opened: Item | undefined, present: Item | undefined): string {
+  if (!opened) {
+    return 'This key already exists.';
+  }
+  return present
+    ? 'Nothing was saved, because somebody has changed the item. Its value is shown below. Take over what you want to keep of it.'
+    : 'Nothing was saved, because the item no longer exists. To create it again, clear “Only if the version is still …”.';
+}
+
+export function ItemForm({ table, item: present, children, onDone }: Props) {
   const item = useFirst(present);
   const known = item && itemName(item);
   const form = useRef<HTMLFormElement>(null);
@@ -95,11 +109,12 @@ export function ItemForm({ table, item: present, onDone }: Props) {
   const action = useAction();
   const byHand = table.indexes.filter((i) => !i.path);
   const version = draft.whole('version', item?.version);
+  const typedBefore = draft.whole('value', shown);
   const taken = action.error?.code === 'precondition_failed';
 
   useLayoutEffect(() => {
     /* The text is set here, because as a child of the field it would be a part of the label. */
-    area.current!.value = draft.whole('value', shown);
+    area.current!.value = typedBefore;
   }, []);
   const field = (name: string) => String(new FormData(form.current!).get(name) ?? '');
   const nameNow = (): ItemName =>
@@ -139,7 +154,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
       : { ttl: apiDuration(field('ttl').trim()) };
   }
 
-  async function save(asText: boolean): Promise<void> {
+  async function save(asText: boolean, over = version): Promise<void> {
     const typedValue = area.current!.value;
     const isIndented = text !== null && pretty(text) !== text;
     const written = isIndented ? compact(typedValue) : fromField(typedValue, breaks.value);
@@ -159,9 +174,12 @@ export function ItemForm({ table, item: present, onDone }: Props) {
           : new TextEncoder().encode(written),
       contentType: asText ? 'text/plain' : field('type') || (file.value?.type ?? ''),
       ...expiry(),
-      version: field('same') ? version : '',
+      version: field('same') ? over : '',
       create: !item,
       indexes: Object.fromEntries(byHand.map((i) => [i.name, indexValues(i.name)])),
+    }).catch((error: unknown) => {
+      refresh(`/v1/tables/${table.name}/`); // shows what has changed
+      throw error;
     });
     draft.end();
     onDone(nameNow());
@@ -181,6 +199,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
     area.current!.value = toField(changed!, found);
     breaks.value = found;
     as.value = to;
+    setTimeout(() => form.current && draft.keep());
   }
 
   return (
@@ -195,16 +214,7 @@ export function ItemForm({ table, item: present, onDone }: Props) {
         draft.keep();
       }}
       trouble={(error) => (
-        <Trouble
-          error={error}
-          text={
-            !taken
-              ? undefined
-              : item
-                ? 'Nothing was saved. To save it anyway, clear “Only if the version is still …”.'
-                : 'This key already exists.'
-          }
-        >
+        <Trouble error={error} text={taken ? conflictText(item, present) : undefined}>
           {taken && !item && (
             <button type="button" class="btn" onClick={() => onDone(nameNow())}>
               Open it
@@ -212,6 +222,35 @@ export function ItemForm({ table, item: present, onDone }: Props) {
           )}
         </Trouble>
       )}
+      after={
+        item &&
+        present &&
+        present.version !== version && (
+          <ChangedSince since="you opened it">
+            {children}
+            <div class="acts">
+              <button
+                type="button"
+                class="btn"
+                disabled={action.busy}
+                onClick={() => void action.run(() => save(false, present.version))}
+              >
+                Replace version {present.version}
+              </button>
+              <button
+                type="button"
+                class="btn"
+                onClick={() => {
+                  draft.end();
+                  onDone();
+                }}
+              >
+                Discard my changes
+              </button>
+            </div>
+          </ChangedSince>
+        )
+      }
     >
       <Kept draft={draft} onDone={onDone} />
       {!item && <h2>New item</h2>}
@@ -228,17 +267,19 @@ export function ItemForm({ table, item: present, onDone }: Props) {
               defaultValue={draft.whole('key')}
             />
           </label>
-          <label>
-            <span>Partition key</span>
-            <input
-              name="partition_key"
-              class="mono"
-              placeholder="same as the key"
-              spellcheck={false}
-              autocomplete="off"
-              defaultValue={draft.whole('partition_key')}
-            />
-          </label>
+          {!isDatabase(table) && (
+            <label>
+              <span>Partition key</span>
+              <input
+                name="partition_key"
+                class="mono"
+                placeholder="same as the key"
+                spellcheck={false}
+                autocomplete="off"
+                defaultValue={draft.whole('partition_key')}
+              />
+            </label>
+          )}
         </div>
       )}
       <label>
@@ -254,7 +295,11 @@ export function ItemForm({ table, item: present, onDone }: Props) {
       {breaks.value === 'marked' && <p class="quiet">{CR_MARK} stands for a carriage return.</p>}
       <label>
         <span>{file.value ? 'The file replaces the value above' : 'Or upload a file'}</span>
-        <input type="file" onChange={(e) => (file.value = e.currentTarget.files?.[0] ?? null)} />
+        <input
+          type="file"
+          name="file"
+          onChange={(e) => (file.value = e.currentTarget.files?.[0] ?? null)}
+        />
       </label>
       {fault.value && (
         <div class="trouble" role="alert">
@@ -322,10 +367,9 @@ export function ItemForm({ table, item: present, onDone }: Props) {
           <input type="checkbox" name="same" defaultChecked={draft.whole('same', 'on') !== ''} />
           Only if the version is still {version}
           <input type="hidden" name="version" value={version} />
-          {present?.version !== version && (
+          {!present && (
             <span class="warn" role="status">
-              Since you opened it, this item{' '}
-              {present ? 'was changed' : 'was deleted or has expired'}.
+              Since you opened it, this item was deleted or has expired.
             </span>
           )}
         </label>

@@ -23,12 +23,23 @@ interface ListProps {
   before: string[]; // cursors of the previous pages
 }
 
+const turn = (cursor: string | undefined) =>
+  go(hrefRaw('items', { ...route.value.raw, cursor, key: '', pkey: '' }));
+
+function Previous({ before }: Pick<ListProps, 'before'>) {
+  const { cursor } = route.value.raw;
+
+  return (
+    <button class="btn" disabled={!cursor} onClick={() => turn(before.at(-1))}>
+      {cursor && before.length === 0 ? 'First page' : 'Previous'}
+    </button>
+  );
+}
+
 function List({ page: whole, by, chosen, before }: ListProps) {
   const raw = route.value.raw;
   const page = raw['parts'] ? whole : withoutParts(whole);
   const sized = whole.items.some((item) => item.memory !== undefined);
-  const turn = (cursor: string | undefined) =>
-    go(hrefRaw('items', { ...raw, cursor, key: '', pkey: '' }));
   const at = page.items.findIndex((item) => sameName(itemName(item), chosen));
 
   return (
@@ -51,9 +62,7 @@ function List({ page: whole, by, chosen, before }: ListProps) {
         })}
       </div>
       <div class="pager">
-        <button class="btn" disabled={!raw['cursor']} onClick={() => turn(before.at(-1))}>
-          {raw['cursor'] && before.length === 0 ? 'First page' : 'Previous'}
-        </button>
+        <Previous before={before} />
         <span class="quiet">
           {raw['cursor'] && before.length > 0 ? `Page ${before.length + 1}, ` : ''}
           {many(page.items.length, 'item')}
@@ -81,7 +90,7 @@ function List({ page: whole, by, chosen, before }: ListProps) {
   );
 }
 
-function None({ table }: { table: Table }) {
+function None({ table, before }: { table: Table; before: string[] }) {
   const raw = route.value.raw;
   const all = (
     <a class="btn" href={href('items', { table: table.name })}>
@@ -90,7 +99,17 @@ function None({ table }: { table: Table }) {
   );
 
   if (raw['cursor']) {
-    return <Empty title="No more items" act={all} />;
+    return (
+      <Empty
+        title="No more items"
+        act={
+          <>
+            <Previous before={before} />
+            {all}
+          </>
+        }
+      />
+    );
   }
   if (raw['where']) {
     return (
@@ -159,7 +178,7 @@ export function ItemList({ table, answer }: { table: Table; answer: Answer<Sized
         page.items.length > 0 || page.next ? (
           <List page={page} by={by} chosen={chosen} before={trail.before} />
         ) : (
-          <None table={table} />
+          <None table={table} before={trail.before} />
         )
       }
     </Loaded>

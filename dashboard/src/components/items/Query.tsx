@@ -36,11 +36,17 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
   const [order, setOrder] = useState(raw['order'] ?? '');
   const [fields, setFields] = useState(fieldsOf(raw));
 
+  /* What is being typed stays while the user opens items or turns pages. */
   useEffect(() => {
     setBy(raw['by'] ?? '');
     setOrder(raw['order'] ?? '');
     setFields(fieldsOf(raw));
-  }, [raw]);
+  }, [searchOf(raw), raw['select'], raw['sum']]);
+  useEffect(() => {
+    const { key, pkey } = fieldsOf(raw);
+
+    setFields((typedSoFar) => ({ ...typedSoFar, key, pkey }));
+  }, [raw['key'], raw['pkey']]);
 
   /* The members that have a value are fixed, and the bounds apply to the one after them. */
   const members = membersOf(table.indexes.find((i) => i.name === by) ?? { type: 'string' });

@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: MIT
  *
  * The progress and the result of a search with a filter, and of a count. */
-import type { Problem } from '../../api/http.ts';
-import { scanAgain, useScan, type Scan } from '../../api/scan.ts';
+import { Problem } from '../../api/http.ts';
+import { PAGE_SIZE } from '../../api/items.ts';
+import { scanAgain, useScan, type Progress, type Scan } from '../../api/scan.ts';
 import type { Table } from '../../api/types.ts';
 import { count, many } from '../../lib/format.ts';
+import { membersOf } from '../../lib/items/members.ts';
 import { questionPath } from '../../lib/items/question.ts';
 import { route, text } from '../../lib/route.ts';
 import { Failed, Loading, Trouble } from '../State.tsx';
 import { AsOf } from './AsOf.tsx';
 import { ItemList } from './ItemList.tsx';
+
+const ONE_SUM = '“Member to sum” takes one member, such as $.total. Count once for each';
 
 function Status({ table, scan, text }: { table: Table; scan: Scan; text: string }) {
   return (
@@ -32,11 +36,15 @@ const examinedText = (n: number) => `${many(n, 'entry', 'entries')} examined`;
 export function Count({ table }: { table: Table }) {
   const { raw } = route.value;
   const stats = raw['sum'] ? [`stats=${raw['sum']}`] : [];
-  const scan = useScan(questionPath(table.name, raw, 'count=true', ...stats));
+  const isOneSum = membersOf({ path: text(route.value, 'sum'), type: '' }).length === 1;
+  const scan = useScan(isOneSum ? questionPath(table.name, raw, 'count=true', ...stats) : null);
   const { count: n = 0, examined = 0, next, sum = '0' } = scan.progress ?? {};
   const found = many(n, 'matching item');
   const summed = raw['sum'] ? `, in which ${text(route.value, 'sum')} adds up to ${sum}` : '';
 
+  if (!isOneSum) {
+    return <Trouble error={new Problem({ code: 'page', detail: ONE_SUM })} />;
+  }
   if (scan.error) {
     const listSaysWhy = scan.error.status === 400 && !raw['sum'];
 
@@ -72,6 +80,15 @@ export function Refused({ error }: { error: Problem }) {
   );
 }
 
+function foundText({ items, examined, next, isFollowed }: Progress, isRunning: boolean): string {
+  const sums = `${count(items.length)} found${isFollowed ? '' : `, ${examinedText(examined)}`}`;
+
+  if (isRunning) {
+    return `Searching: ${sums} …`;
+  }
+  return next && items.length < PAGE_SIZE ? `Stopped at ${sums}. There may be more.` : `${sums}.`;
+}
+
 export function Filtered({ table, scan }: { table: Table; scan: Scan }) {
   const { progress, running, error } = scan;
 
@@ -81,11 +98,9 @@ export function Filtered({ table, scan }: { table: Table; scan: Scan }) {
   if (!progress) {
     return error ? <Failed error={error} onRetry={scanAgain} /> : <Loading />;
   }
-  const sums = `${count(progress.items.length)} found, ${examinedText(progress.examined)}`;
-
   return (
     <>
-      <Status table={table} scan={scan} text={running ? `Searching: ${sums} …` : `${sums}.`} />
+      <Status table={table} scan={scan} text={foundText(progress, running)} />
       <Trouble error={error} />
       {(!running || progress.items.length > 0) && (
         <ItemList table={table} answer={{ data: progress, at: 0 }} />

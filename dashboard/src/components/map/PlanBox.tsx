@@ -4,6 +4,7 @@ import { refresh, type Answer } from '../../api/poll.ts';
 import { useAction } from '../../lib/action.ts';
 import { sentence } from '../../lib/format.ts';
 import { go, href } from '../../lib/route.ts';
+import { useWorker } from '../../lib/work.ts';
 import { Trouble } from '../State.tsx';
 import { Warnings } from '../Warnings.tsx';
 
@@ -12,6 +13,7 @@ const ROOM = ['memory_limit', 'no_space']; // the usual texts of these are about
 /* Sums up the plan that the map shows, and starts it. */
 export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
   const action = useAction();
+  const worker = useWorker();
   const trouble = error ?? action.error;
   const start = error ? undefined : data?.start;
 
@@ -34,8 +36,11 @@ export function PlanBox({ answer: { data, error } }: { answer: Answer<Plan> }) {
             disabled={action.busy}
             onClick={() =>
               void action.run(async () => {
-                await start.run();
-                go(href('overview'), true);
+                const task = () => start.run().then(() => 'The page Jobs shows its progress.');
+
+                if (await worker.run('The start of the plan', task)) {
+                  go(href('overview'), true);
+                }
                 refresh('/v1/');
               })
             }

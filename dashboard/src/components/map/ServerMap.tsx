@@ -7,7 +7,7 @@ import { usePlan, type Plan } from '../../api/plans.ts';
 import { usePoll } from '../../api/poll.ts';
 import { useNodes, useQuorum } from '../../api/servers.ts';
 import type { Cluster, ClusterMap, Job, Table } from '../../api/types.ts';
-import { may } from '../../lib/access.ts';
+import { mayForCluster } from '../../lib/access.ts';
 import {
   layoutOf,
   scaleOf,
@@ -167,7 +167,7 @@ export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap 
       <div class="head">
         <h2>Servers</h2>
         <p>{cluster.status === 'healthy' && toleranceText(cluster)}</p>
-        {!answer && layout.storageCount > 1 && may('operator') && (
+        {!answer && layout.storageCount > 1 && mayForCluster('operator') && (
           <a class="btn" href={href('overview', { plan: 'balance' })}>
             Plan a balance
           </a>

@@ -1,31 +1,40 @@
 /* SPDX-License-Identifier: MIT
  *
  * Saves a table to a file, and creates or replaces a table from such a file. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { backUp } from '../../api/backup.ts';
+import { warnings } from '../../api/http.ts';
 import { refresh } from '../../api/poll.ts';
-import { planRestore, restore, type Plan } from '../../api/restore.ts';
+import { duplicatesOf, LOSE_RETRIES, planRestore, restore, type Plan } from '../../api/restore.ts';
 import type { Table } from '../../api/types.ts';
 import { bytes } from '../../lib/format.ts';
 import { save } from '../../lib/save.ts';
+import { useWorker, type Say } from '../../lib/work.ts';
 import { Act } from '../Act.tsx';
 import { Confirm } from '../Confirm.tsx';
 import { Form } from '../Form.tsx';
 import { NAME_INPUT } from './RenameForm.tsx';
 
-export const BackupButton = ({ table }: { table: Table }) => (
-  <Act
-    onAct={async (say) => {
-      const file = await backUp(table);
-      const name = `${table.name}-${new Date().toISOString().slice(0, 10)}.backup`;
+export function BackupButton({ table }: { table: Table }) {
+  const worker = useWorker();
 
-      save(file, name);
-      say(`Saved ${name}, ${bytes(file.size)}.`);
-    }}
-  >
-    Back up
-  </Act>
-);
+  async function run(): Promise<string> {
+    const file = await backUp(table);
+    const name = `${table.name}-${new Date().toISOString().slice(0, 10)}.backup`;
+
+    save(file, name);
+    return `Saved ${name}, ${bytes(file.size)}.`;
+  }
+
+  return (
+    <>
+      <Act onAct={async () => void (await worker.run(`The backup of ${table.name}`, run))}>
+        Back up
+      </Act>
+      {worker.said && <span role="status">{worker.said}</span>}
+    </>
+  );
+}
 
 interface AskProps {
   plan: Plan;
@@ -52,47 +61,53 @@ const Ask = ({ plan, onAct, onKeep }: AskProps) => (
   </Confirm>
 );
 
+const percent = (say: Say, words: string) => (share: number) =>
+  say(`${words}: ${Math.floor(share * 100)} %. Keep this page open.`);
+
+/* Returns what has been achieved. */
+async function follow(plan: Plan, say: Say): Promise<string> {
+  await restore(plan, percent(say, 'Restoring'));
+  refresh('/v1/');
+  const duplicates = await duplicatesOf(plan.name, () =>
+    say('All items are restored. Scanning the unique indexes for duplicates …'),
+  );
+
+  if (duplicates.length > 0) {
+    warnings.value = [
+      `${plan.name} has all its items, but some break a unique index. The page of the table names them`,
+    ];
+  }
+  refresh('/v1/');
+  return `The table ${plan.name} is restored.`;
+}
+
 export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
   const [plan, setPlan] = useState<Plan | null>(null);
-  const [said, setSaid] = useState('');
-  const round = useRef(0); // rises when the user gives up what is under way
+  const worker = useWorker();
 
-  /* Shows the progress of some work, which ends when the user gives it up. */
-  function shown<T>(
-    words: string,
-    work: (told: (share: number) => void) => Promise<T>,
-  ): Promise<T> {
-    const own = round.current;
-
-    return work((share) => {
-      if (round.current !== own) {
-        throw new Error('the restore was canceled');
-      }
-      setSaid(`${words}: ${Math.floor(share * 100)} %. Keep this page open.`);
-    }).finally(() => setSaid(''));
-  }
-
-  function giveUp(): void {
-    round.current++;
-    setPlan(null);
-  }
-
-  useEffect(() => () => void round.current++, []);
-
-  async function follow(chosen: Plan): Promise<void> {
-    await shown('Restoring', (told) => restore(chosen, told));
-    refresh('/v1/');
-    onDone(chosen.name);
+  async function confirmed(chosen: Plan): Promise<void> {
+    if (await worker.run(`The restore of ${chosen.name}`, (say) => follow(chosen, say), true)) {
+      onDone(chosen.name);
+    }
   }
 
   async function run(fields: FormData): Promise<void> {
     const [file, name] = [fields.get('file') as File, String(fields.get('name')).trim()];
-    const found = await shown('Checking the file', (told) => planRestore(file, name, told));
+    let restored: string | undefined;
+    const task = async (say: Say) => {
+      const checked = await planRestore(file, name, percent(say, 'Checking the file'));
+      const found = { ...checked, losesRetries: fields.has('lose') };
 
-    if (found.keep_as || found.warnings?.length) {
-      setPlan(found);
-    } else {
-      await follow(found);
+      if (found.keep_as || found.warnings?.length) {
+        setPlan(found);
+        return `Nothing is restored yet, because you have to confirm that in the form.`;
+      }
+      restored = found.name;
+      return follow(found, say);
+    };
+
+    if ((await worker.run(`The restore of ${name || file.name}`, task, true)) && restored) {
+      onDone(restored);
     }
   }
 
@@ -101,21 +116,37 @@ export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
       <Form
         act="Restore"
         barred={plan !== null}
-        said={said}
+        said={worker.said}
         onAct={run}
         onClose={onDone}
-        onInput={giveUp}
+        onInput={() => setPlan(null)}
+        onCancel={worker.cancel}
       >
         <label>
           <span>Backup of a table</span>
-          <input name="file" type="file" required />
+          <input name="file" type="file" required disabled={Boolean(worker.cancel)} />
         </label>
         <label>
           <span>Name of the table</span>
-          <input name="name" placeholder="as in the backup" {...NAME_INPUT} />
+          <input
+            name="name"
+            placeholder="as in the backup"
+            disabled={Boolean(worker.cancel)}
+            {...NAME_INPUT}
+          />
+        </label>
+        <label>
+          <input name="lose" type="checkbox" disabled={Boolean(worker.cancel)} />
+          {LOSE_RETRIES}. A retry of such a write is then applied again
         </label>
       </Form>
-      {plan && <Ask plan={plan} onAct={() => follow(plan)} onKeep={giveUp} />}
+      {plan && (
+        <Ask
+          plan={plan}
+          onAct={() => confirmed(plan)}
+          onKeep={() => (worker.cancel ? worker.cancel() : setPlan(null))}
+        />
+      )}
     </>
   );
 }

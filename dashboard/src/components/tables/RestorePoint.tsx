@@ -2,27 +2,13 @@
  *
  * The commands that restore a table from an archive, for a table and a time that the user chooses.
  * As printed, they destroy nothing. */
-import type { Archive, ArchivedTable } from '../../api/types.ts';
+import { usePoll } from '../../api/poll.ts';
+import type { Archive, ArchivedTable, Table } from '../../api/types.ts';
 import { shellWord } from '../../lib/advice.ts';
-import { parseZoned, zoned } from '../../lib/format.ts';
+import { copyName, linkedWith, restorablesOf, type Restorable } from '../../lib/archive.ts';
+import { listed, parseZoned, zoned } from '../../lib/format.ts';
 import { go, here, route, text } from '../../lib/route.ts';
 import { Command } from '../Command.tsx';
-
-const NAME_MAX = 64;
-const SUFFIX = '_before';
-
-export interface Restorable extends ArchivedTable {
-  id: string; // a deleted table may have the name of one that exists
-  isDeleted: boolean;
-  until: number;
-}
-
-export function restorablesOf({ tables, deleted_tables = [] }: Archive): Restorable[] {
-  return [
-    ...tables.filter((t) => t.from).map((t) => ({ ...t, id: t.name, isDeleted: false })),
-    ...deleted_tables.map((t) => ({ ...t, id: `${t.name} (deleted)`, isDeleted: true })),
-  ] as Restorable[];
-}
 
 /* In whole seconds that lie inside the period, so that the field takes the times that are shown. */
 export const firstText = ({ from }: ArchivedTable) => (from ? zoned(from + 999) : '');
@@ -31,8 +17,18 @@ function Commands({ archive, table, at }: { archive: Archive; table: Restorable;
   const key = archive.encrypted ? ` --key-file "$KEY_FILE"` : '';
   const time = at ? ` --at ${new Date(at).toISOString()}` : '';
   const command = (what: string) => `kvsctl restore ${shellWord(archive.to)} ${what}${time}${key}`;
-  const isFree = table.isDeleted && !archive.tables.some((t) => t.name === table.name);
-  const copy = table.name.slice(0, NAME_MAX - SUFFIX.length) + SUFFIX;
+  const names = usePoll<{ tables: Table[] }>('/v1/tables').data?.tables.map((t) => t.name);
+
+  if (!names) {
+    return null;
+  }
+  const isFree = table.isDeleted && !names.includes(table.name);
+  const copy = copyName(table.name, names);
+  const linked = linkedWith(archive, table.name);
+  const along = linked.filter((name) =>
+    archive.tables.some((t) => t.name === name && t.from && t.from <= (at ?? t.from)),
+  );
+  const lacking = linked.filter((name) => !along.includes(name));
 
   return (
     <>
@@ -46,7 +42,14 @@ function Commands({ archive, table, at }: { archive: Archive; table: Restorable;
         {key && ' The archive is encrypted: set KEY_FILE to a file with the keys of the servers.'}
       </Command>
       {!isFree && (
-        <Command title="Take a table back" text={`${command(table.name)} --replace --dry-run`}>
+        <Command
+          title={along.length > 0 ? 'Take the tables back' : 'Take a table back'}
+          text={`${command([table.name, ...along].join(' '))} --replace --dry-run`}
+        >
+          {along.length > 0 &&
+            `Transactions link ${table.name} with ${listed(along)}, so they go back together. Otherwise parts of transactions would remain. `}
+          {lacking.length > 0 &&
+            `Parts of transactions may remain in ${listed(lacking)}, which the archive does not have for that time. `}
           This shows what would happen, and how much memory it needs. Without <code>--dry-run</code>
           , it replaces the table while programs use it, and keeps the former one under another
           name.

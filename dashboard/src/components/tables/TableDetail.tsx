@@ -12,7 +12,7 @@ import { figureText, useFigures, type Figures } from '../../api/tables.ts';
 import { useMap } from '../../api/servers.ts';
 import type { Table } from '../../api/types.ts';
 import { useAction } from '../../lib/action.ts';
-import { may } from '../../lib/access.ts';
+import { may, mayReplace } from '../../lib/access.ts';
 import { partitionsOf, partitionsText } from '../../lib/cluster/map.ts';
 import { bytes, count, many, perSecond } from '../../lib/format.ts';
 import { uniqueness } from '../../lib/items/indexes.ts';
@@ -233,9 +233,9 @@ export function TableDetail({ table }: { table: Table }) {
           <a class="btn" href={href('items', { table: table.name })}>
             Show items
           </a>
+          <BackupButton table={table} />
           {may('operator') && (
             <>
-              <BackupButton table={table} />
               {!table.split && (
                 <button class="btn" onClick={() => (mode.value = 'change')}>
                   <Icon name="edit" />
@@ -247,7 +247,7 @@ export function TableDetail({ table }: { table: Table }) {
                   Split
                 </button>
               )}
-              {!table.split && (
+              {!table.split && mayReplace() && (
                 <button class="btn" onClick={() => (mode.value = 'rename')}>
                   Rename
                 </button>

@@ -20,22 +20,37 @@ export const mean: Join = (v) => sum(v) / v.length;
 export const has = (line: Line) => line.some((v) => v !== null);
 
 export const UP = 'process_resident_memory_bytes'; // every server that is up reports it
-const METHODS = {
-  read: ['get', 'list', 'query', 'read'],
-  write: ['put', 'patch', 'delete', 'batch'],
-};
-type Kind = keyof typeof METHODS;
+type Kind = 'read' | 'write';
 
-/* A Redis command counts like a request for an item. */
+/* Methods declare whether they read or write data. A Redis command counts like such a request. */
 const requests = (kind: Kind, figure: string) => [
-  ...METHODS[kind].map((m) => `kvs_request_seconds{method="items.${m}"}:${figure}`),
+  `kvs_data_seconds{kind="${kind}"}:${figure}`,
   `kvs_command_seconds{kind="${kind}"}:${figure}`,
 ];
 /* Servers count requests that fail apart from the others, which alone are throughput and latency. */
 const failures = (kind: Kind) => [
-  ...METHODS[kind].map((m) => `kvs_request_failed_seconds{method="items.${m}"}:rate`),
+  `kvs_data_failed_total{kind="${kind}"}:rate`,
   `kvs_commands_failed_total{kind="${kind}"}:rate`,
 ];
+
+/* The history that release 0.11.0 has stored has only the columns of single methods. */
+const METHODS = {
+  read: ['get', 'list', 'query', 'read'],
+  write: ['put', 'patch', 'delete', 'batch'],
+};
+const FORMER = new Map(
+  (['read', 'write'] as const).flatMap((kind) => {
+    const columns = (metric: string, figure: string) =>
+      METHODS[kind].map((m) => `${metric}{method="items.${m}"}:${figure}`);
+
+    return [
+      ...['rate', 'p50', 'p99'].map(
+        (figure) => [requests(kind, figure)[0]!, columns('kvs_request_seconds', figure)] as const,
+      ),
+      [failures(kind)[0]!, columns('kvs_request_failed_seconds', 'rate')] as const,
+    ];
+  }),
+);
 const CONNECTIONS = ['rest', 'grpc', 'redis'].map((name) => `kvs_${name}_connections`);
 
 /* How each figure is calculated from the metrics of a server. `quiet`: its value if the server is
@@ -66,7 +81,7 @@ const FIGURES = {
 export type Figure = keyof typeof FIGURES;
 
 /* The beginnings of the names of the metrics to request. */
-export const METRICS = `kvs_request_seconds{method="items.,kvs_request_failed_seconds{method="items.,kvs_command,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_,kvs_wal_write_bytes,kvs_disk_free,${CONNECTIONS}`;
+export const METRICS = `kvs_data_,kvs_request_seconds{method="items.,kvs_request_failed_seconds{method="items.,kvs_command,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_,kvs_wal_write_bytes,kvs_disk_free,${CONNECTIONS}`;
 
 export const timesOf = ({ from, step, count }: Past) =>
   Array.from({ length: count }, (_, i) => (from + i * step) / 1000);
@@ -84,7 +99,9 @@ export function lineOf(past: Past, figure: Figure, server: string): Line {
   };
 
   return Array.from({ length: past.count }, (_, i) => {
-    const values = metrics.flatMap((m) => told[m]?.[i] ?? []);
+    const values = metrics.flatMap(
+      (m) => told[m]?.[i] ?? (FORMER.get(m) ?? []).flatMap((f) => told[f]?.[i] ?? []),
+    );
 
     if (values.length > 0) {
       return join(values) * scale;

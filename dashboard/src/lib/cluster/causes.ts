@@ -4,7 +4,7 @@
  * one row, however many servers or tables it concerns. */
 import type { Cluster, ClusterMap, Reason, Severity } from '../../api/types.ts';
 import { restart } from '../advice.ts';
-import { firstOf, listed, many, moment, sentence } from '../format.ts';
+import { firstOf, listed, many, moment, sentence, stopped } from '../format.ts';
 import { href } from '../route.ts';
 import { NAMES_MAX, mainReasons, subjectsOf, verb } from './health.ts';
 import { silentOf } from './leaderless.ts';
@@ -130,6 +130,9 @@ function affected(list: Partition[]): string {
 
 const lacks = (p: Partition, id: string) => p.replicas.includes(id) && !p.isr.includes(id);
 
+/* A command at the end of an advice is shown as code, and so is not capitalized. */
+const adviceText = (advice: string) => sentence(advice.replace(/(?<=^|: )kvsctl .*/, '`$&`'));
+
 const DOWN = /^(member_)?lost$/;
 const SAME_MS = 15_000; // servers notice the same problem seconds apart
 
@@ -143,7 +146,7 @@ function causeOf(reasons: Reason[], map: ClusterMap | undefined, list: Partition
     ? restartText(kind, names, map)
     : TEXTS[kind]?.[names.length > 1 ? 'many' : 'one'];
   const text =
-    known ?? [first.text, first.advice].flatMap((t) => (t ? [sentence(t)] : [])).join(' ');
+    known ?? [sentence(first.text), ...(first.advice ? [adviceText(first.advice)] : [])].join(' ');
   const late = first.code === 'behind' ? list.filter((p) => names.some((id) => lacks(p, id))) : [];
   const one = names.length === 1 ? names[0] : undefined;
   const name = { archive: '', metadata: '', storage: 'server', partitions: 'find' }[page];
@@ -233,6 +236,23 @@ function harms(
   ];
 }
 
+/* One cause for each partition that tables wait for. It names all of them. */
+function holds(reasons: Reason[]): Cause[] {
+  return [...new Set(reasons.flatMap((r) => r.waits_for ?? []))].map((home) => {
+    const all = reasons.filter((r) => r.waits_for === home);
+    const { severity, text, advice = '', since_at: since } = all[0]!;
+
+    return {
+      severity,
+      subject: listed(all.map((r) => r.subject!).sort()),
+      text: `${stopped(text.replace(/^has/, verb(all.length, 'has', 'have')))} ${adviceText(advice)}`,
+      since,
+      address: href('partitions', { find: home }),
+      act: `Show ${home}`,
+    };
+  });
+}
+
 const FIRST = /^(no_quorum|no_nodes|lost|member_lost|disk_full)$/;
 const EFFECT = /^(draining|behind)$/; // not shown if the server's disk is full, which causes them
 
@@ -273,8 +293,9 @@ export function causes(c: Cluster, map?: ClusterMap): Cause[] {
 
   for (const r of reasons) {
     const told = EFFECT.test(r.code ?? '') && full.includes(r.subject ?? '');
+    const isOfMap = r.code !== 'transaction_stuck' && pageOf(r, map) === 'partitions';
 
-    if (!told && (partitions.length === 0 || pageOf(r, map) !== 'partitions')) {
+    if (!told && !r.waits_for && (partitions.length === 0 || !isOfMap)) {
       const key = kindOf(r) ?? `${r.subject} ${r.text}`;
 
       groups.set(key, [...(groups.get(key) ?? []), r]);
@@ -285,5 +306,5 @@ export function causes(c: Cluster, map?: ClusterMap): Cause[] {
       .filter(([r]) => FIRST.test(r!.code ?? '') === first)
       .map((group) => causeOf(group, map, list));
 
-  return [...rows(true), ...partitions, ...rows(false)];
+  return [...rows(true), ...partitions, ...holds(reasons), ...rows(false)];
 }

@@ -124,23 +124,34 @@ function failures(map: ClusterMap): string[] {
   ];
 }
 
+/* The tables with items that a transaction holds. Servers of 0.11.0 name themselves instead. */
+const heldOf = (c: Cluster, map: ClusterMap | undefined): string[] =>
+  subjectsOf(c, 'transaction_stuck')
+    .filter((name) => map?.tables.some((t) => t.name === name))
+    .sort();
+
+const heldText = (held: string[]) =>
+  `Unfinished transactions hold items of ${firstOf(held, NAMES_MAX, 'table')}, so requests for those items fail.`;
+
 /* The same, and what works. */
-function harmText(map: ClusterMap | undefined): string {
+function harmText(c: Cluster, map: ClusterMap | undefined): string {
   if (!map) {
     return '';
   }
   const hit = partitionsOf(map).filter((p) => p.severity === 'bad');
-  const tables = new Set(hit.map((p) => p.table));
+  const held = heldOf(c, map);
+  const tables = new Set([...hit.map((p) => p.table), ...held]);
   const rest = map.tables.filter((t) => !tables.has(t.name));
-  const works = hit.every((p) => p.leader !== null)
-    ? ['All reads work.']
-    : rest.length > 0
-      ? [
-          `The other ${rest.length === 1 ? `table, ${rest[0]!.name}, works` : `${count(rest.length)} tables work`}.`,
-        ]
-      : [];
+  const works =
+    held.length === 0 && hit.every((p) => p.leader !== null)
+      ? ['All reads work.']
+      : rest.length > 0
+        ? [
+            `The other ${rest.length === 1 ? `table, ${rest[0]!.name}, works` : `${count(rest.length)} tables work`}.`,
+          ]
+        : [];
 
-  return [...failures(map), ...works].join(' ');
+  return [...failures(map), ...(held.length > 0 ? [heldText(held)] : []), ...works].join(' ');
 }
 
 function leaderless(map: ClusterMap | undefined): Verdict {
@@ -165,7 +176,11 @@ function leaderless(map: ClusterMap | undefined): Verdict {
 function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict {
   const members = subjectsOf(c, 'member_lost');
   const refusing = subjectsOf(c, 'clients_refused');
+  const held = heldOf(c, map);
 
+  if (held.length > 0) {
+    return warn('A transaction cannot finish', heldText(held));
+  }
   if (refusing.length > 0) {
     return warn(
       `${firstOf(refusing, NAMES_MAX, 'server')} ${verb(refusing.length, 'refuses', 'refuse')} new clients`,
@@ -242,7 +257,7 @@ function judge(c: Cluster, map: ClusterMap | undefined): Verdict {
         : p.offline > 0
           ? `${manyFirst(p.offline, 'partition')} ${verb(p.offline, 'has', 'have')} no leader`
           : `${manyFirst(n, 'partition')} ${verb(n, 'refuses', 'refuse')} writes`,
-      harmText(map),
+      harmText(c, map),
     );
   }
   return (
