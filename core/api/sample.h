@@ -7,8 +7,8 @@
  * between servers are left out: most of their time is spent waiting.
  *
  * Hot keys: each thread records the table and key of every 64th operation in a ring of 2,048
- * entries. An operation is a request, or one of the commands or items that it carries. A key with one
- * percent of all operations appears there about twenty times. Lists have a table but no key.
+ * entries. An operation is a request, or one of the commands or items that it carries. A key with
+ * one percent of all operations appears there about twenty times. Lists have a table but no key.
  *
  * Limits: 0.6 MB of memory, nothing on disk. Keys are truncated to 64 bytes, and then told apart by
  * a hash. */

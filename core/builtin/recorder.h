@@ -4,11 +4,11 @@
  * 15 minutes for 30 days. It needs no configuration and no other program, and survives restarts.
  *
  * Gauges and counters are recorded if they have no labels, if their first label is `table`, or if
- * they have only kind="read" or kind="write"; so are all histograms of durations that are not empty.
- * This includes the metrics that plugins declare. A gauge takes one column, a counter one (its rate per second), a histogram three: rate,
- * p50 and p99. A counter of a table takes none while it is 0. Columns are named as in /metrics,
- * followed by a colon and the figure: kvs_storage_items, kvs_wal_write_bytes_total:rate,
- * kvs_request_seconds{method="items.get"}:p99.
+ * they have only kind="read" or kind="write"; so are all histograms of durations that are not
+ * empty. This includes the metrics that plugins declare. A gauge takes one column, a counter one
+ * (its rate per second), a histogram three: rate, p50 and p99. A counter of a table takes none
+ * while it is 0. Columns are named as in /metrics, followed by a colon and the figure:
+ * kvs_storage_items, kvs_wal_write_bytes_total:rate, kvs_request_seconds{method="items.get"}:p99.
  *
  * The file `metrics.history` in the data directory is a series of sheets. The first has the columns
  * of the server, and the others those of tables. A sheet contains the names of its columns and

@@ -84,15 +84,12 @@ const removalIn = ({ members }: Quorum, id: string): Removal | null =>
     ? null
     : { id, others: members.map((m) => m.id) };
 
-/* Does not wait for members that are down, if another one knows a leader. */
-function askMembers({ id, members }: Quorum): Promise<Removal | null> {
-  const told = members
-    .filter((m) => m.id !== id)
-    .map(async (m) => {
-      const quorum = await callJson<Quorum>('GET', `/v1/nodes/${m.id}/quorum`);
+function askMembers(id: string, others: string[]): Promise<Removal | null> {
+  const told = others.map(async (other) => {
+    const quorum = await callJson<Quorum>('GET', `/v1/nodes/${other}/quorum`);
 
-      return quorum.leader ? removalIn(quorum, id) : Promise.reject(new Error('no leader'));
-    });
+    return quorum.leader ? removalIn(quorum, id) : Promise.reject(new Error('no leader'));
+  });
 
   return Promise.any(told).catch(() => null);
 }
@@ -101,8 +98,12 @@ function askMembers({ id, members }: Quorum): Promise<Removal | null> {
  * and it only misses its leader. */
 export function useRemoval(): Removal | null {
   const own = usePoll<Quorum>('/v1/quorum').data;
-  const asked = usePoll(own?.leader === null ? `removal of ${own.id}` : null, 3000, () =>
-    askMembers(own!),
+  const responses = useResponses();
+  const others = (own?.members ?? []).flatMap(({ id }) =>
+    id !== own?.id && responses?.get(id) ? [id] : [],
+  );
+  const asked = usePoll(others.length > 0 ? `members of ${others.join(' ')}` : null, 3000, () =>
+    askMembers(own!.id, others),
   );
 
   return (own?.leader === null && (removalIn(own, own.id) ?? asked.data)) || null;

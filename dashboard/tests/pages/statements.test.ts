@@ -167,7 +167,7 @@ test('at 1280 pixels, Partitions shows ordinary names whole', async () => {
 
 test('the table of a load test is deleted after its server was killed', async () => {
   const { page } = await stage.open('operator', 'load');
-  const hasTable = async () =>
+  const isLeft = async () =>
     (await stage.ask<{ tables: Table[] }>('/v1/tables')).tables.some((t) =>
       t.name.startsWith('load-test-'),
     );
@@ -175,7 +175,7 @@ test('the table of a load test is deleted after its server was killed', async ()
 
   await stage.run(page, 'loadtests', settings, 'running');
   await see(page, / of 10 min, /);
-  expect(await hasTable()).toBe(true);
+  expect(await isLeft()).toBe(true);
   await stage.servers.restart();
-  await expect.poll(hasTable, { timeout: 120_000 }).toBe(false);
+  await expect.poll(isLeft, { timeout: 120_000 }).toBe(false);
 });

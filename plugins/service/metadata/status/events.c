@@ -6,8 +6,8 @@
  * that begins with the subject, as in "orders was created". Outages are kept for longer, with their
  * duration; see outages.c.
  *
- * An event has the time of its command. A server that catches up sees many changes at once. Of those,
- * it keeps only the events whose time the state records. */
+ * An event has the time of its command. A server that catches up sees many changes at once. Of
+ * those, it keeps only the events whose time the state records. */
 #include <stdio.h>
 
 #include "metadata.h"

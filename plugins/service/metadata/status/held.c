@@ -39,7 +39,7 @@ static void hold_add(struct look *l, const struct hold *h, const char *cause)
     }
 }
 
-/* Returns whether the entry of a heartbeat names tables that exist, and that this caller may see. */
+/* Returns whether the entry of a heartbeat is valid, and about a table that the caller may see. */
 static int hold_read(const struct look *l, const json_t *entry, struct hold *ret)
 {
     const struct meta_state *s = &l->self->view->state;

@@ -8,8 +8,8 @@
 #define HELD_MS  3000u /* T7: by then, requests for the items fail */
 #define STUCK_MS 60000u
 
-/* An entry is one word, so that another loop can read it. From its highest bits on, it has the id of
- * the table, that of the home's table, the home's partition, and whether STUCK_MS has passed. */
+/* An entry is one word, so that another loop can read it. From its highest bits on, it has the id
+ * of the table, that of the home's table, the home's partition, and whether STUCK_MS has passed. */
 #define ID_BITS        25u
 #define ID_MAX         ((UINT32_C(1) << ID_BITS) - 1)
 #define HOME_SHIFT     14u
