@@ -19,5 +19,6 @@
 #define KVS_LEVEL_LOANS          12u /* a follower can read pages with the lease of its leader */
 #define KVS_LEVEL_RIDERS         12u /* the writes of a transaction can wait for another commit */
 #define KVS_LEVEL_RULES          12u /* checks, unique indexes, and queries in transactions */
+#define KVS_LEVEL_KEPT_DRAINS    12u /* a canceled removal leaves a drained server drained */
 
 #endif
