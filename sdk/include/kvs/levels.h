@@ -17,7 +17,7 @@
 #define KVS_LEVEL_SAVED_TRACES   12u /* backups and the logs of restored tables have traces */
 #define KVS_LEVEL_SWEEPS         12u /* a server can count and sum its share of a page itself */
 #define KVS_LEVEL_LOANS          12u /* a follower can read pages with the lease of its leader */
-#define KVS_LEVEL_RIDERS         12u /* the writes of a transaction can wait for another commit */
+#define KVS_LEVEL_RIDERS         12u /* a transaction can be answered before it is applied */
 #define KVS_LEVEL_RULES          12u /* checks, unique indexes, and queries in transactions */
 #define KVS_LEVEL_KEPT_DRAINS    12u /* a canceled removal leaves a drained server drained */
 

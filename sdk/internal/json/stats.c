@@ -29,6 +29,7 @@ struct stats {
     uint32_t room;        /* of that map */
     struct list name, by; /* of the group that is being looked for */
     uint64_t size_bytes;  /* of what it has allocated since stats_begin */
+    uint64_t text_bytes;
 };
 
 static void paths_take(struct job *j, struct kvs_slice text, const char *what, struct paths *ret)
@@ -135,6 +136,7 @@ static struct group *group_new(struct stats *s, struct member *place, struct kvs
     if (g == NULL) {
         return NULL;
     }
+    s->text_bytes += place->name.len + by.len;
     texts = (char *)memset(g, 0, size) + size;
     place->name.ptr = memcpy(texts, place->name.ptr, place->name.len);
     place->value = kvs_slice(g, 0);
@@ -184,6 +186,7 @@ int stats_add(struct stats *s, struct kvs_slice value, struct outline *outline,
 
         if (type_of(number) == TYPE_NUMBER) {
             figures_add(j, &g->figures[i], number);
+            s->text_bytes += number.len > DECIMAL_SIZE ? number.len : 0;
         } else if (type_of(number) != TYPE_NULL) {
             type_refuse(j, s->of.all[i], "is not a number, so it cannot be summed");
         }
@@ -197,6 +200,11 @@ int stats_add(struct stats *s, struct kvs_slice value, struct outline *outline,
 uint32_t stats_group_count(const struct stats *s)
 {
     return s->groups.count;
+}
+
+uint64_t stats_text_bytes(const struct stats *s)
+{
+    return s->text_bytes;
 }
 
 static void figures_unpack(struct job *j, struct figures *f, struct kvs_reader *in)

@@ -22,6 +22,8 @@ uint64_t stats_size_bytes(const struct stats *s);
 int stats_add(struct stats *s, struct kvs_slice value, struct outline *outline,
               const char **ret_detail);
 uint32_t stats_group_count(const struct stats *s);
+/* The size of the names and values of the groups, and of their longest numbers. */
+uint64_t stats_text_bytes(const struct stats *s);
 /* Appends the groups, as an array of JSON. */
 void stats_put(struct stats *s, struct kvs_buf *b);
 

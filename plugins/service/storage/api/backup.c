@@ -465,13 +465,28 @@ static void on_confirmed(void *route, int rc)
     route_resume(r);
 }
 
+struct beginning {
+    struct route route; /* must be first */
+    struct hold_wait wait;
+};
+
+/* T5: without a pause, the partition may have the intents of an acknowledged transaction. */
 static void begin(struct route *r, const struct table *t, struct partition *p)
 {
+    struct hold_wait *w = &((struct beginning *)r)->wait;
+
     if (answer_unpaused(r, t, p)) {
         return;
     }
-    if (r->req->args[BACKUP_DIGEST].u != 0 || partition_may_read(p, READ_COMMITTED) ||
-        !partition_may_confirm(p) || partition_confirm(p, on_confirmed, r) != 0) {
+    if (r->req->args[BACKUP_DIGEST].u != 0) {
+        begin_copy(r, t, p, 0);
+        return;
+    }
+    if (!route_has_turn(r, w, partition_await_read(p, w, NULL, 0, &r->req->task))) {
+        return;
+    }
+    if (partition_may_read(p, READ_COMMITTED) || !partition_may_confirm(p) ||
+        partition_confirm(p, on_confirmed, r) != 0) {
         begin_copy(r, t, p, 0);
     }
 }
@@ -709,7 +724,7 @@ static void start(struct storage *s, struct kvs_request *req, uint32_t any_repli
     if (answer_no_partition(s, req, t, partition)) {
         return;
     }
-    r = kvs_arena_xcalloc(&req->arena, sizeof *r);
+    r = kvs_arena_xcalloc(&req->arena, sizeof(struct beginning));
     *r = (struct route){.svc = s, .req = req, .run = run, .any_replica = any_replica};
     route_partition(r, t, (uint32_t)partition);
 }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Counts, sums and sparse lists of several pages on three servers, beside a model."""
 import json
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal, localcontext
 from random import Random
 
@@ -9,6 +10,7 @@ from desk import INDEXES, Table, draw_filter, draw_ticket
 from harness import SmallCluster
 
 COUNT = 3000
+OS = "plugins.persistence.wal.sync=os"
 # The sum of a few of the large ones overflows 64 bits, and still has at most 38 digits.
 AMOUNTS = ["0", "-0", "7", "-12", "0.10", "-0.005", "2.50", "1e3", "-1.5E-2", "null"]
 AMOUNTS += ["9" * 18, "-" + "9" * 17, "0.000000000000001", "1" + "0" * 19]
@@ -62,9 +64,7 @@ class Filled:
 
 @pytest.fixture(scope="module")
 def c(source, build):
-    with SmallCluster(
-        3, "plugins.persistence.wal.sync=os", version=(source, build)
-    ) as c:
+    with SmallCluster(3, OS, version=(source, build)) as c:
         c.wait_level()
         yield c
 
@@ -140,3 +140,20 @@ def test_lists_with_few_matches(filled, dense_from):
         back = filled.tables[0].served("GET", "/items", **query)[1]["items"]
         earlier = keys[: len(keys) - len(pages[-1]["items"])]
         assert [item["key"] for item in back] == earlier[-60:]
+
+
+def test_long_groups_fit_a_small_server(source, build):
+    limit = "plugins.service.storage.memory_limit=128MiB"
+    with SmallCluster(1, OS, limit, version=(source, build)) as c:
+        c.wait_level()
+        c.create("long", partitions=6)
+        for begin in range(0, 9000, 100):
+            puts = [
+                {"op": "put", "key": f"k{n}", "json": {"a": f"{n}" + "x" * 8000}}
+                for n in range(begin, begin + 100)
+            ]
+            c.any().must("POST", "/v1/tables/long/batch", puts)
+        path = "/v1/tables/long/items?count=true&group_by=$.a"
+        with ThreadPoolExecutor(4) as pool:
+            answers = pool.map(lambda _: c.any().ask("GET", path), range(8))
+            assert {status for status, _ in answers} == {200}

@@ -35,6 +35,7 @@ enum feed_fault {
     FEED_DROPPED,    /* the table was dropped */
     FEED_BUILDING,   /* the index of a live query is not ready */
     FEED_TOO_COSTLY, /* its filter takes too long */
+    FEED_HELD,       /* C13: a new consumer has waited in vain for a transaction */
 };
 
 enum feed_form {
@@ -106,6 +107,8 @@ struct feed_share {
     uint32_t first, done;
     enum share_state state;
     uint32_t is_confirmed; /* the partition being read has had the commit that it waited for */
+    struct hold_wait wait; /* for its intents; `applied` is run afterwards */
+    struct kvs_task applied;
     /* The partition being read is within a unit of several batches, and its changes begin here in
      * `out`. */
     uint32_t is_within_unit;

@@ -110,6 +110,10 @@ void feed_refuse(struct feed *f, uint32_t fault)
     case FEED_BUILDING:
         problem_building(req);
         break;
+    case FEED_HELD:
+        problem_held(req, "a transaction in this table is not finished, so a new consumer cannot "
+                          "begin yet: try again");
+        break;
     case FEED_TOO_COSTLY:
         kvs_refuse(req, 413, "too_large", TOO_COSTLY);
         break;

@@ -86,7 +86,7 @@ static int take_answer(const struct feed_call *c, struct kvs_slice b)
     uint8_t fault = kvs_read_u8(&in);
 
     (void)kvs_read_u16(&in);
-    if (in.failed || version != VERSION || fault > FEED_TOO_COSTLY) {
+    if (in.failed || version != VERSION || fault > FEED_HELD) {
         return KVS_EPEER;
     }
     sh->fault = fault;

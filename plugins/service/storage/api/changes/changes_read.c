@@ -350,6 +350,30 @@ static void on_confirmed(void *arg, int rc)
     wait_for_turn(sh);
 }
 
+static void on_applied(struct kvs_task *task)
+{
+    wait_for_turn(KVS_CONTAINER_OF(task, struct feed_share, applied));
+}
+
+/* T5: a transaction may be acknowledged while its writes are still in intents. The archive has its
+ * own way to tell what is complete (T13). */
+static enum hold_turn intents_await(struct feed_share *sh, struct partition *p)
+{
+    const struct feed *f = sh->feed;
+    enum hold_turn turn;
+
+    if (sh->is_confirmed || f->clock_ms != 0 ||
+        f->svc->loops[sh->loop].map->feature_level < KVS_LEVEL_RIDERS) {
+        return TURN_NOW;
+    }
+    sh->applied.run = on_applied;
+    turn = partition_await_read(p, &sh->wait, NULL, 0, &sh->applied);
+    if (turn == TURN_MISSED) {
+        fail(sh, FEED_HELD);
+    }
+    return turn;
+}
+
 /* C13: gives the partition a position that follows every write which was acknowledged before. That
  * needs a leader with a lease, or one more commit: as a strong read does without a lease, and for
  * writes with acks=leader, which may be pending. Returns 1 if it waits for that commit. */
@@ -383,6 +407,11 @@ static int look_at(struct feed_share *sh, struct feed_part *d)
         return 0;
     }
     if (d->from_now) {
+        enum hold_turn turn = intents_await(sh, p);
+
+        if (turn != TURN_NOW) {
+            return turn == TURN_LATER;
+        }
         if (begin_at_end(sh, d, part)) {
             return 1;
         }
@@ -570,6 +599,7 @@ void feed_read(struct kvs_task *task)
     share_enter(sh, SHARE_READING);
     sh->done = sh->rests = sh->is_silent = sh->is_confirmed = 0;
     sh->looked = 0;
+    sh->wait = (struct hold_wait){0};
     if (sh->feed->copying == 0 || sh->feed->copying == sh->feed->part_count) {
         sh->room = ROUND_BYTES;
     } else { /* one visit follows another, for as long as the page has room */

@@ -124,8 +124,12 @@ static int match_count(struct share *sh, struct kvs_slice value)
     const char *detail;
 
     sh->filled.of[MEASURE_ITEMS]++;
-    return w->stats == NULL || (stats_add(w->stats, value, forms_outline(w->forms), &detail) &&
-                                stats_group_count(w->stats) <= PAGE_GROUPS_MAX);
+    if (w->stats == NULL) {
+        return 1;
+    }
+    return stats_add(w->stats, value, forms_outline(w->forms), &detail) &&
+           stats_group_count(w->stats) <= PAGE_GROUPS_MAX &&
+           stats_text_bytes(w->stats) < sh->quota.of[MEASURE_BYTES];
 }
 
 /* Returns 0 if the sweep has failed. */

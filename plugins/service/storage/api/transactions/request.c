@@ -4,6 +4,7 @@
  * transaction_of_batch. */
 #include "api/transactions/transactions.h"
 #include "kvs/hashing.h"
+#include "kvs/levels.h"
 
 #define TRANSACTION_SEED 2u /* of its hash; those of batches are 0 and 1 */
 
@@ -261,7 +262,8 @@ static void transaction_go(struct batch_request *b)
     c->positions = (enum positions)arg_of(req, TRANSACTION_POSITIONS).u;
     c->fails_if_busy =
         arg_of(req, TRANSACTION_IF_BUSY).u == IF_BUSY_FAIL && b->ops[0].op.kind == WRITE_CHECK;
-    c->needs_no_versions = arg_of(req, TRANSACTION_VERSIONS).u == VERSIONS_OPTIONAL;
+    c->needs_no_versions = arg_of(req, TRANSACTION_VERSIONS).u == VERSIONS_OPTIONAL &&
+                           loop_here(b->svc)->map->feature_level >= KVS_LEVEL_RIDERS;
     coordinator_begin(c, t);
 }
 
