@@ -3,6 +3,8 @@
  * See stats.h. */
 #include "stats.h"
 
+#include <stdlib.h>
+
 #include "arena_job.h"
 #include "figures.h"
 #include "kvs/binary.h"
@@ -269,8 +271,16 @@ static void figures_put(struct job *j, const struct figures *f, struct kvs_buf *
     kvs_buf_append_str(b, "}");
 }
 
+static int names_compare(const void *a, const void *b)
+{
+    return kvs_slice_cmp(((const struct member *)a)->name, ((const struct member *)b)->name);
+}
+
 void stats_put(struct stats *s, struct kvs_buf *b)
 {
+    if (s->groups.count > 1) {
+        qsort(s->groups.members, s->groups.count, sizeof *s->groups.members, names_compare);
+    }
     kvs_buf_append_str(b, "[");
     for (uint32_t i = 0; i < s->groups.count; i++) {
         const struct group *g = group_at(&s->groups.members[i]);

@@ -24,7 +24,8 @@ int stats_add(struct stats *s, struct kvs_slice value, struct outline *outline,
 uint32_t stats_group_count(const struct stats *s);
 /* The size of the names and values of the groups, and of their longest numbers. */
 uint64_t stats_text_bytes(const struct stats *s);
-/* Appends the groups, as an array of JSON. */
+/* Appends the groups, as an array of JSON. Their order does not depend on the order in which they
+ * were found, so every server gives the same response. Nothing can be added afterwards. */
 void stats_put(struct stats *s, struct kvs_buf *b);
 
 /* Appends the groups for stats_merge, which may run on another server. Each has its sized name, its
