@@ -138,11 +138,12 @@ static const char *callers_refusal(const struct kvs_request *req, struct kvs_sli
                : NULL;
 }
 
+/* The method does not matter: batches and transactions reach the keys of a database, too. */
 static int callers_hide_keys(const char *restrictions, const char *method)
 {
-    return begins_with(method, METHOD_PREFIX) &&
-           (restrictions_deny(restrictions, DENIABLE[CMD_keys], kvs_slice_str("")) ||
-            restrictions_deny(restrictions, DENIABLE[CMD_slowlog], kvs_slice_str("get")));
+    (void)method;
+    return restrictions_deny(restrictions, DENIABLE[CMD_keys], kvs_slice_str("")) ||
+           restrictions_deny(restrictions, DENIABLE[CMD_slowlog], kvs_slice_str("get"));
 }
 
 const struct restriction_rules linked_restriction_rules = {
