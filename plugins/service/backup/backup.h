@@ -86,7 +86,7 @@ struct table {
     uint32_t has_lost_keys;      /* the cluster's file no longer tells those of its earlier files */
     uint64_t renew_ms;           /* for its keys, it needs a backup that begins after this; or 0 */
     json_t *stored_definition;
-    json_t *shares;  /* see sharing.c; NULL: none were seen since the start */
+    json_t *shares;  /* see sharing.c; NULL until its first turn */
     json_t *cursors; /* [partition_count] */
     /* Of its chain; all zero without a backup. own: the first one since its last split or gap. */
     struct archive_backup oldest, newest, own;
@@ -343,7 +343,7 @@ void turn_forget(struct archiver *a);
 int has_transaction(const struct kvs_buf *pages);
 void shares_note(const struct archiver *a, struct table *t, const struct kvs_buf *pages);
 /* Brings the table's entry in a->progress up to date. */
-void shares_keep(const struct archiver *a, const struct table *t, json_t *entry);
+void shares_keep(const struct archiver *a, struct table *t, json_t *entry);
 /* The names of the tables with which it has had transactions within `keep`; NULL: none. */
 json_t *shares_names(const struct archiver *a, const struct table *t);
 

@@ -43,10 +43,38 @@ static void set_note(const struct archiver *a, struct table *t, uint64_t set)
         uint32_t id = first_id_in(definition);
 
         if (id != first_id_of(t) && table_set_may_have(set, table_set_of(id))) {
-            t->shares = t->shares != NULL ? t->shares : json_object();
             (void)snprintf(name, sizeof name, "%" PRIu32, id);
             (void)json_object_set_new(t->shares, name,
                                       json_integer((json_int_t)kvs_now_ms(a->host)));
+        }
+    }
+}
+
+/* A split, a new name or a gap begins a new series, which takes over what the former ones have. */
+static void shares_inherit(const struct archiver *a, struct table *t)
+{
+    const char *name;
+    json_t *entry;
+    struct series s;
+
+    if (t->shares != NULL) {
+        return;
+    }
+    t->shares = json_object();
+    json_object_foreach(a->progress, name, entry)
+    {
+        json_t *shares = json_object_get(entry, "shares"), *seen;
+        const char *id;
+
+        if (shares == NULL || !series_parse(name, &s) ||
+            (s.table_id != t->series.table_id && !series_precedes(&s, &t->series, t->definition))) {
+            continue;
+        }
+        json_object_foreach(shares, id, seen)
+        {
+            if ((uint64_t)json_integer_value(seen) > archive_number(t->shares, id)) {
+                (void)json_object_set(t->shares, id, seen);
+            }
         }
     }
 }
@@ -56,6 +84,7 @@ void shares_note(const struct archiver *a, struct table *t, const struct kvs_buf
     const char *at = pages->ptr, *end = pages->len == 0 ? at : at + pages->len;
     uint64_t last = 0;
 
+    shares_inherit(a, t);
     while ((at = after(after(at, end, TRANSACTION), end, TABLES)) != NULL) {
         uint64_t set = memchr(at, '"', (size_t)(end - at)) == NULL ? 0 : strtoull(at, NULL, 16);
 
@@ -66,13 +95,14 @@ void shares_note(const struct archiver *a, struct table *t, const struct kvs_buf
     }
 }
 
-void shares_keep(const struct archiver *a, const struct table *t, json_t *entry)
+void shares_keep(const struct archiver *a, struct table *t, json_t *entry)
 {
     json_t *shares = json_object_get(entry, "shares"), *seen;
     const char *id;
     void *next;
 
-    if (shares == NULL && t->shares != NULL) {
+    shares_inherit(a, t);
+    if (shares == NULL && json_object_size(t->shares) > 0) {
         (void)json_object_set_new(entry, "shares", json_object());
         shares = json_object_get(entry, "shares");
     }
@@ -85,18 +115,44 @@ void shares_keep(const struct archiver *a, const struct table *t, json_t *entry)
     }
 }
 
+static const json_t *shares_of(const struct archiver *a, const struct table *t)
+{
+    char series[ARCHIVE_SERIES_SIZE];
+
+    return json_object_get(json_object_get(a->progress, series_name(&t->series, series)), "shares");
+}
+
+static int has_id(const json_t *shares, uint32_t first_id)
+{
+    char id[ID_SIZE];
+
+    (void)snprintf(id, sizeof id, "%" PRIu32, first_id);
+    return json_object_get(shares, id) != NULL;
+}
+
+/* A set may seem to have a table that was never added. The changes of that table tell, unless the
+ * archive leaves it out. */
+static int is_mutual(const struct archiver *a, const struct table *t, uint32_t other_first_id)
+{
+    const struct table *other = a->tables;
+
+    while (other != NULL && first_id_of(other) != other_first_id) {
+        other = other->next;
+    }
+    return other == NULL || has_id(shares_of(a, other), first_id_of(t));
+}
+
 json_t *shares_names(const struct archiver *a, const struct table *t)
 {
-    char series[ARCHIVE_SERIES_SIZE], id[ID_SIZE];
-    const json_t *entry = json_object_get(a->progress, series_name(&t->series, series));
-    const json_t *shares = json_object_get(entry, "shares"), *definition;
+    const json_t *shares = shares_of(a, t), *definition;
     json_t *names = NULL;
     size_t i;
 
     json_array_foreach(shares == NULL ? NULL : json_object_get(a->map, "tables"), i, definition)
     {
-        (void)snprintf(id, sizeof id, "%" PRIu32, first_id_in(definition));
-        if (json_object_get(shares, id) != NULL) {
+        uint32_t id = first_id_in(definition);
+
+        if (has_id(shares, id) && is_mutual(a, t, id)) {
             names = names != NULL ? names : json_array();
             (void)json_array_append(names, json_object_get(definition, "name"));
         }

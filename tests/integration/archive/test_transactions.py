@@ -6,6 +6,7 @@ import threading
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import pytest
 from harness import WAIT_S, Server, until
@@ -336,3 +337,41 @@ def test_a_former_table_stays_while_it_recognizes_retries(server, tmp_path):
     assert value_in(server, "b") == 10
     server.must("DELETE", "/v1/tables/a_replaced")  # it has had no such write
     ctl(server, "tables", "delete", "b_replaced", "--confirm", "b_replaced", "--force")
+
+
+def report_of(server: Server) -> dict[str, Any]:
+    (report,) = server.must("GET", "/v1/cluster/archives")["archives"]
+    return dict(report)
+
+
+def shares_of(server: Server, names: str) -> list[list[str] | None]:
+    archived(server, now_ms(), names)
+    tables = {t["name"]: t for t in report_of(server)["tables"]}
+    return [tables[name].get("shares_transactions_with") for name in names]
+
+
+def split(server: Server, name: str) -> None:
+    ctl(server, "tables", "change", name, "--partitions", 2, "--confirm", name)
+    path = f"/v1/tables/{name}"
+    until("the split", lambda: server.must("GET", path)["partitions"] == 2)
+
+
+def test_a_table_that_only_stands_by_shares_no_transactions(server: Server) -> None:
+    for name in "cdefghijklm":
+        server.must("POST", "/v1/tables", {"name": name, "partitions": 1})
+    ids = {t["name"]: t["id"] for t in server.must("GET", "/v1/tables")["tables"]}
+    # The set of the first two ids has all bits of the third; see table_sets.h.
+    assert (ids["b"], ids["d"], ids["m"]) == (2, 4, 13)
+    archived(server, 0, "bdm")
+    server.must("POST", COMMIT, puts(1, "bd"))
+    assert shares_of(server, "bdm") == [["d"], ["b"], None]
+
+
+def test_shared_transactions_outlast_a_split_and_a_new_name(server: Server) -> None:
+    archived(server, 0)
+    server.must("POST", COMMIT, puts(1))
+    assert shares_of(server, "ab") == [["b"], ["a"]]
+    split(server, "b")
+    assert shares_of(server, "ab") == [["b"], ["a"]]
+    ctl(server, "tables", "rename", "a", "c")
+    assert shares_of(server, "cb") == [["b"], ["c"]]
