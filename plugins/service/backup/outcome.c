@@ -103,6 +103,23 @@ static void deleted_trim(json_t *by_table)
     }
 }
 
+/* Whether a later entry of that name covers its last moment, as the one after a split does. */
+static int is_continued(json_t *by_table, const json_t *entry)
+{
+    uint64_t until_ms = archive_number(entry, "until");
+    const char *key;
+    json_t *o;
+
+    json_object_foreach(by_table, key, o)
+    {
+        if (archive_number(o, "from") <= until_ms && until_ms < archive_number(o, "until") &&
+            strcmp(archive_text(o, "name"), archive_text(entry, "name")) == 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* The deleted tables that can be restored, of which several may have one name; NULL if there
  * are none. An entry without `from` was written by release 0.10 or earlier. */
 static json_t *deleted_status(const struct archiver *a)
@@ -132,8 +149,10 @@ static json_t *deleted_status(const struct archiver *a)
     }
     json_object_foreach(by_table, name, o)
     {
-        list = list != NULL ? list : json_array();
-        (void)json_array_append(list, o);
+        if (!is_continued(by_table, o)) {
+            list = list != NULL ? list : json_array();
+            (void)json_array_append(list, o);
+        }
     }
     json_decref(by_table);
     return list;

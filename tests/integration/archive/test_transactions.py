@@ -375,3 +375,12 @@ def test_shared_transactions_outlast_a_split_and_a_new_name(server: Server) -> N
     assert shares_of(server, "ab") == [["b"], ["a"]]
     ctl(server, "tables", "rename", "a", "c")
     assert shares_of(server, "cb") == [["b"], ["c"]]
+
+
+def test_a_table_that_was_split_is_deleted_only_once(server: Server) -> None:
+    archived(server, now_ms())
+    split(server, "b")
+    archived(server, now_ms())
+    server.must("DELETE", "/v1/tables/b")
+    deleted = until("it is listed", lambda: report_of(server).get("deleted_tables"))
+    assert [t["name"] for t in deleted] == ["b"], deleted
