@@ -64,6 +64,25 @@ test('a new item comes back with its file', async () => {
   await row(page, 'from the file').waitFor();
 });
 
+test('a restore comes back with its file and its choices', async () => {
+  await create('later');
+  const { page } = await stage.open('operator', 'tables?table=later');
+  const file = await backUp(page);
+  const open = () => page.getByRole('link', { name: 'Restore', exact: true }).click();
+
+  await open();
+  await page.getByLabel('Backup of a table').setInputFiles(file);
+  await page.getByLabel('Name of the table').fill('at_last');
+  await row(page, 'later').click();
+  await button(page, 'Back up').waitFor();
+  await open();
+  expect(await page.getByLabel('Name of the table').inputValue()).toBe('at_last');
+  await button(page, 'Restore').click();
+  await page.getByRole('heading', { name: 'at_last' }).waitFor();
+  await open();
+  expect(await page.getByLabel('Name of the table').inputValue()).toBe('');
+});
+
 test('a filter that is being typed stays when an item is opened', async () => {
   await create('typed');
   const { page } = await stage.open('viewer', 'items?table=typed');

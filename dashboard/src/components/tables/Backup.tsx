@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: MIT
  *
  * Saves a table to a file, and creates or replaces a table from such a file. */
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { backUp } from '../../api/backup.ts';
 import { warnings } from '../../api/http.ts';
 import { refresh } from '../../api/poll.ts';
 import { duplicatesOf, LOSE_RETRIES, planRestore, restore, type Plan } from '../../api/restore.ts';
 import type { Table } from '../../api/types.ts';
+import { useDraft } from '../../lib/draft.ts';
 import { bytes } from '../../lib/format.ts';
 import { save } from '../../lib/save.ts';
 import { useWorker, type Say } from '../../lib/work.ts';
 import { Act } from '../Act.tsx';
 import { Confirm } from '../Confirm.tsx';
 import { Form } from '../Form.tsx';
+import { Kept } from '../Kept.tsx';
 import { NAME_INPUT } from './RenameForm.tsx';
 
 export function BackupButton({ table }: { table: Table }) {
@@ -84,9 +86,13 @@ async function follow(plan: Plan, say: Say): Promise<string> {
 export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
   const [plan, setPlan] = useState<Plan | null>(null);
   const worker = useWorker();
+  const form = useRef<HTMLFormElement>(null);
+  const draft = useDraft('restore', form);
+  const complete = (chosen: Plan, say: Say) =>
+    follow(chosen, say).then((said) => (draft.end(), said));
 
   async function confirmed(chosen: Plan): Promise<void> {
-    if (await worker.run(`The restore of ${chosen.name}`, (say) => follow(chosen, say), true)) {
+    if (await worker.run(`The restore of ${chosen.name}`, (say) => complete(chosen, say), true)) {
       onDone(chosen.name);
     }
   }
@@ -103,7 +109,7 @@ export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
         return `Nothing is restored yet, because you have to confirm that in the form.`;
       }
       restored = found.name;
-      return follow(found, say);
+      return complete(found, say);
     };
 
     if ((await worker.run(`The restore of ${name || file.name}`, task, true)) && restored) {
@@ -119,9 +125,14 @@ export function RestoreForm({ onDone }: { onDone: (table?: string) => void }) {
         said={worker.said}
         onAct={run}
         onClose={onDone}
-        onInput={() => setPlan(null)}
+        form={form}
+        onInput={() => {
+          setPlan(null);
+          draft.keep();
+        }}
         onCancel={worker.cancel}
       >
+        <Kept draft={draft} onDone={onDone} />
         <label>
           <span>Backup of a table</span>
           <input name="file" type="file" required disabled={Boolean(worker.cancel)} />
