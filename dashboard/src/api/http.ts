@@ -145,12 +145,21 @@ export async function callJson<T>(method: string, path: string, options?: Option
   return data as T;
 }
 
+interface Caller extends Pick<Session, 'role' | 'grants'> {
+  tables: string;
+  deny?: string;
+  channels?: string;
+}
+
+/* A token has no grants, so its rights are written as one. */
+const grantsOf = ({ grants, role, tables, deny, channels }: Caller) =>
+  grants ?? [`${role} ${tables} ${deny ? 'deny=' : channels ? 'channels=' : ''}`];
+
 /* If the cluster does not say what a guest may do, the pages offer all that the role allows. */
 async function withRights(user: Session): Promise<Session> {
-  const asked = user.guest && callJson<{ tables: string; deny?: string }>('GET', '/v1/whoami');
-  const rights = asked && (await asked.catch(() => undefined));
+  const asked = user.guest && callJson<Caller>('GET', '/v1/whoami').then(grantsOf);
 
-  return rights ? { ...user, isLimited: rights.tables !== '*', isDenied: !!rights.deny } : user;
+  return asked ? { ...user, grants: await asked.catch(() => undefined) } : user;
 }
 
 export async function resume(): Promise<void> {

@@ -136,7 +136,8 @@ const PLANS: Record<string, (arg: (name: string) => string) => Promise<Plan>> = 
 export function usePlan(): Answer<Plan> | null {
   const address = route.value;
   const arg = (name: string) => text(address, name);
-  const isAllowed = (arg('plan') === 'balance' ? mayForCluster : may)('operator');
+  const isAllowed =
+    arg('plan') === 'balance' ? mayForCluster('operator') : may('operator', arg('table'));
   const load = isAllowed && Object.hasOwn(PLANS, arg('plan')) && PLANS[arg('plan')];
   const key = `plan ${['plan', 'table', 'partitions'].map(arg).join(' ')}`;
   const answer = usePoll(load ? key : null, 0, load ? () => load(arg) : undefined);

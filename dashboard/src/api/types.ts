@@ -12,9 +12,7 @@ export interface Session {
   cluster: string;
   guest?: boolean; // known to the cluster, not to the dashboard's users file
   token?: boolean; // a guest who has signed in with an API token
-  /* These two are set by the pages, from /v1/whoami. */
-  isLimited?: boolean; // to some tables
-  isDenied?: boolean; // some Redis commands
+  grants?: string[]; // as in node.access.grants; the pages take them from /v1/whoami
   download?: string; // the folder of the server, if it runs from an unpacked archive
 }
 

@@ -2,9 +2,10 @@
  *
  * API tokens of the cluster, with which programs authenticate. A new one is shown once. */
 import { useSignal } from '@preact/signals';
-import { callJson, session } from '../api/http.ts';
+import { callJson } from '../api/http.ts';
 import { refresh, usePoll } from '../api/poll.ts';
 import type { Token, Tokens as List } from '../api/types.ts';
+import { may } from '../lib/access.ts';
 import { useAsSeen, useFirst } from '../lib/asSeen.ts';
 import { apiDuration, optionalSizeOf } from '../lib/fields.ts';
 import { count, moment } from '../lib/format.ts';
@@ -188,7 +189,7 @@ export function Tokens() {
                   and the token. They are valid on all servers. Tokens in a server's own token file
                   are valid only on that server, and are not listed here.
                 </p>
-                {!adding.value && !session.value?.isDenied && (
+                {!adding.value && may('admin', '', '=') && (
                   <div class="acts">
                     <button class="btn" onClick={() => (adding.value = true)}>
                       New token

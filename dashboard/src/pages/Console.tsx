@@ -51,7 +51,7 @@ async function replyTo(
     return 'OK';
   }
   const database = databases.find((t) => t.name === table)!;
-  const verb = may('writer') ? 'run' : 'read';
+  const verb = may('writer', table) ? 'run' : 'read';
   const attempt = () =>
     asksOthers(words)
       ? executeAsking(database, words, verb, databases)
@@ -95,7 +95,8 @@ function run(step: Step, entry: Entry): void {
   });
 }
 
-const wiped = (step: Step) => (may('writer') && !step.refusal ? wipes(step.words) : null);
+const wiped = (step: Step) =>
+  may('writer', step.table) && !step.refusal ? wipes(step.words) : null;
 
 function Transcript() {
   const box = useRef<HTMLDivElement>(null);
@@ -186,7 +187,7 @@ export function Console() {
         title="Redis console"
         text={
           table &&
-          `Your role, ${session.value?.role}, can ${may('writer') ? 'read and write' : 'only read'}.`
+          `Your role, ${session.value?.role}, can ${may('writer', table.name) ? 'read and write' : 'only read'}.`
         }
       >
         {table && (

@@ -204,13 +204,16 @@ export function Items() {
           `${keys === undefined ? count(sums.items) : many(keys, 'key')} in ${table.name}.`
         }
       >
-        {table && may('writer') && (
+        {table && may('writer', table.name) && (
           <>
             {act('new', 'New item')}
             {keys === undefined ? act('batch', 'Run a batch') : act('collection', 'New collection')}
           </>
         )}
-        {table && !may('writer') && keys === undefined && act('batch', 'Get several items')}
+        {table &&
+          !may('writer', table.name) &&
+          keys === undefined &&
+          act('batch', 'Get several items')}
         {keys !== undefined && (
           <a class="btn" href={href('console', { table: table?.name })}>
             Console
@@ -218,7 +221,7 @@ export function Items() {
         )}
         {listed && act('export', 'Export')}
         {listed &&
-          may('writer') &&
+          may('writer', table.name) &&
           act('delete', some ? 'Delete matching' : 'Delete all', 'danger')}
       </Head>
       <Loaded answer={answer}>

@@ -42,6 +42,7 @@ const FILTERS: Record<Show, (p: Partition) => boolean> = {
 /* Partitions that are not led by their preferred server. */
 function Preferred({ list, nodes }: { list: Partition[]; nodes: Node[] }) {
   const { second, ready } = secondChoices(list, nodes);
+  const tables = new Set(ready.map((p) => p.table).filter((table) => may('operator', table)));
   const preferred = [...new Set(second.map((p) => p.replicas[0]!))].sort();
 
   if (second.length === 0) {
@@ -60,10 +61,10 @@ function Preferred({ list, nodes }: { list: Partition[]; nodes: Node[] }) {
         {ready.length === 0 &&
           ` This changes once ${preferred.length === 1 ? 'this server is' : 'these servers are'} active and in sync.`}
       </p>
-      {ready.length > 0 && may('operator') && (
+      {tables.size > 0 && (
         <Act
           onAct={async () => {
-            for (const table of new Set(ready.map((p) => p.table))) {
+            for (const table of tables) {
               await callJson('POST', `/v1/tables/${table}/elect-preferred`);
             }
           }}

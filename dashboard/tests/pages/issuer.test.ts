@@ -19,6 +19,14 @@ const PREPARE = `
     -keyout server.key -out server.pem 2>/dev/null
   echo -n "$modules"`;
 
+const GRANTS = [
+  'admin * oidc/company user alice',
+  '+operator carts,ord?r* oidc/company user bob',
+  'viewer * oidc/company user bob',
+  '+admin stage-* oidc/company user carol',
+  'operator * oidc/company user carol',
+];
+
 const stage = new Stage(async () => {
   const work = mkdtempSync(join(tmpdir(), 'kvs-pages-'));
   const MODULES = execFileSync('bash', ['-c', PREPARE, '-', TOP], { cwd: work, encoding: 'utf8' });
@@ -36,7 +44,7 @@ const stage = new Stage(async () => {
     `plugins.transport.rest.listen=[127.0.0.1:0, ${pages}/dashboard]`,
     `plugins.service.dashboard.url=http://${pages}`,
     `node.access.tokens_file=${work}/tokens`,
-    'node.access.grants=[admin * oidc/company user alice]',
+    `node.access.grants=${JSON.stringify(GRANTS)}`,
     `plugins.access.oidc/company={issuer: 'https://${at}', audience: kvs, client_id: dashboard,
       client_secret_file: ${work}/secret, ca_file: ${work}/server.pem, refresh: 1s}`,
   ]);
@@ -78,6 +86,41 @@ test('a guest gets the role of a grant, and is not offered what only own users m
   await page.goto(stage.address('mockdata'));
   await page.getByRole('heading', { name: 'Mock data' }).waitFor();
   expect(await page.locator('main form').count()).toBe(0);
+});
+
+test('a guest with several grants is offered what each table allows', async () => {
+  const page = await signInAs('bob');
+  const admin = await signInAs('alice');
+
+  await admin.getByTitle('oidc/company:alice, admin').waitFor();
+  await page.getByTitle('oidc/company:bob, operator').waitFor();
+  for (const [name, offered] of [
+    ['orders', 1],
+    ['invoices', 0],
+  ] as const) {
+    await admin.request.post(`${stage.servers.dashboard}/v1/tables`, {
+      headers: { 'KVS-Dashboard': '1' },
+      data: { name, partitions: 1 },
+    });
+    await page.goto(stage.address(`items?table=${name}`));
+    await page.getByText(`${name} is empty`).waitFor();
+    expect(await button(page, 'New item').count(), name).toBe(offered);
+    await page.goto(stage.address(`tables?table=${name}`));
+    await button(page, 'Back up').waitFor();
+    expect(await button(page, 'Change').count(), name).toBe(offered);
+  }
+  expect(await page.getByRole('link', { name: 'Slow requests' }).count()).toBe(0);
+});
+
+test('a higher role for some tables takes nothing from an operator of all', async () => {
+  const page = await signInAs('carol');
+
+  await page.getByTitle('oidc/company:carol, admin').waitFor();
+  expect(await page.getByRole('link', { name: 'Slow requests' }).count()).toBe(1);
+  expect(await page.getByRole('link', { name: 'Users' }).count()).toBe(0);
+  await page.goto(stage.address('storage?server=one'));
+  await button(page, 'Drain').waitFor();
+  expect(await button(page, 'Remove').count()).toBe(0);
 });
 
 test('the login page says why a sign-in has failed', async () => {

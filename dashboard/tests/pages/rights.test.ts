@@ -62,6 +62,25 @@ test('an operator who is denied Redis commands is not offered to replace tables'
   ).toBe(0);
 });
 
+test('nor to back up, change or delete a Redis database', async () => {
+  await stage.ask('/v1/tables', 'POST', { name: 'redis-7', partitions: 1 });
+  const page = await openWith({ name: 'wary', role: 'operator', deny: 'flushdb' });
+  const acts = page.getByRole('button', { name: /^(Back up|Change|Delete)$/ });
+
+  expect(await acts.count()).toBe(3);
+  await page.goto(stage.address('tables?table=redis-7'));
+  await page.getByRole('heading', { name: 'redis-7' }).waitFor();
+  expect(await acts.count()).toBe(0);
+});
+
+test('an administrator who is limited to some channels is not offered to create tokens', async () => {
+  const page = await openWith({ name: 'talker', role: 'admin', channels: 'shop:*' });
+
+  await page.goto(stage.address('users'));
+  await button(page, 'Delete talker').waitFor();
+  expect(await button(page, 'New token').count()).toBe(0);
+});
+
 test('a token cannot get the name of one in the tokens file', async () => {
   const { name } = await stage.ask<{ name: string }>('/v1/whoami');
   const { page } = await stage.open('admin', 'users');

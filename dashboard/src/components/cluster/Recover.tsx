@@ -130,7 +130,7 @@ export function Recover({ partition: p, replicas }: Props) {
   const able = replicas.filter((r) => r.leo !== undefined);
 
   /* Both changes need a metadata leader. */
-  if (!may('operator') || map?.responses) {
+  if (!may('operator', p.table) || map?.responses) {
     return null;
   }
   if (mode.value === 'move') {
@@ -152,7 +152,7 @@ export function Recover({ partition: p, replicas }: Props) {
           </button>
         )
       )}
-      {p.leader === null && able.length > 0 && may('admin') && (
+      {p.leader === null && able.length > 0 && may('admin', p.table) && (
         <button class="btn danger" onClick={() => (mode.value = 'elect')}>
           Elect an out-of-sync replica
         </button>

@@ -88,7 +88,7 @@ export function Batch({ table, onDone }: { table: Table; onDone: () => void }) {
   const text = useSignal(draft.of('operations'));
   const worker = useWorker();
   const results = useSignal<Result[]>([]);
-  const writes = may('writer');
+  const writes = may('writer', table.name);
 
   async function run(isAtomic: boolean): Promise<string> {
     results.value = [];

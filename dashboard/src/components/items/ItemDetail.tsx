@@ -211,7 +211,7 @@ export function ItemDetail({ table, name, onChange }: Props) {
     .find((n) => n.state === 'active')
     ?.endpoints.find((e) => e.startsWith('http'));
   const kind = kindOf(found.item);
-  const mayChange = may('writer') && !isPart(found.item); // a key changes as a whole
+  const mayChange = may('writer', table.name) && !isPart(found.item); // a key changes as a whole
   const isKey = mayChange && isDatabase(table) && !isDigest(name);
   const isLong = isLongString(found.item);
   const isDocument = !isHead(found.item) && !isDigest(name) && documentOf(found) !== undefined;

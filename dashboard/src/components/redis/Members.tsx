@@ -105,7 +105,7 @@ export function Members({ table, name, kind, onChange }: Props) {
             }}
           />
         )}
-        {may('writer') && (
+        {may('writer', table.name) && (
           <button class="btn" onClick={() => setEditing({ what: 'add' })}>
             Add {kind.unit[0]}
           </button>
@@ -131,7 +131,7 @@ export function Members({ table, name, kind, onChange }: Props) {
               columns={columns}
               rows={rows.map((row) => row.cells)}
               acts={
-                may('writer')
+                may('writer', table.name)
                   ? (i) => <RowActs kind={kind} row={rows[i]!} onEdit={setEditing} />
                   : undefined
               }

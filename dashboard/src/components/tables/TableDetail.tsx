@@ -12,7 +12,7 @@ import { figureText, useFigures, type Figures } from '../../api/tables.ts';
 import { useMap } from '../../api/servers.ts';
 import type { Table } from '../../api/types.ts';
 import { useAction } from '../../lib/action.ts';
-import { may, mayReplace } from '../../lib/access.ts';
+import { mayForWhole, mayReplace } from '../../lib/access.ts';
 import { partitionsOf, partitionsText } from '../../lib/cluster/map.ts';
 import { bytes, count, many, perSecond } from '../../lib/format.ts';
 import { uniqueness } from '../../lib/items/indexes.ts';
@@ -88,7 +88,7 @@ function Duplicates({ table }: { table: Table }) {
           <Icon name="warn" /> In the unique index {pair.index}, {pair.reason}.
         </p>
       ))}
-      {table.duplicates && may('operator') && (
+      {table.duplicates && mayForWhole('operator', table) && (
         <div class="acts">
           <button
             class="btn"
@@ -233,8 +233,8 @@ export function TableDetail({ table }: { table: Table }) {
           <a class="btn" href={href('items', { table: table.name })}>
             Show items
           </a>
-          <BackupButton table={table} />
-          {may('operator') && (
+          {mayForWhole('viewer', table) && <BackupButton table={table} />}
+          {mayForWhole('operator', table) && (
             <>
               {!table.split && (
                 <button class="btn" onClick={() => (mode.value = 'change')}>
