@@ -304,8 +304,8 @@ void kvs__rights_add(const struct kvs__access *a, const struct kvs_request *req,
                      struct kvs_arena *arena, struct kvs__caller *c);
 /* Returns why a caller with restrictions must not make the request, or NULL. */
 const char *kvs__rights_refusal(const struct kvs__access *a, struct kvs_request *req);
-/* Whether the caller must not see the keys for which others have called this method. */
-int kvs__rights_hide_keys(const struct kvs_request *req, const char *method);
+/* Whether the caller must not see the keys of other callers' requests. */
+int kvs__rights_hide_keys(const struct kvs_request *req);
 /* Both are for restrictions that users write, and return 0 or KVS_EINVAL. */
 int kvs__rights_check(struct restrictions r, struct kvs_error *err);
 int kvs__rights_check_text(const char *text, struct kvs_error *err);

@@ -359,10 +359,11 @@ static void copy_take(struct copy *c)
 
 static void keys_hide(const struct kvs_request *req, struct sampled *all, uint32_t count)
 {
+    if (!kvs__rights_hide_keys(req)) {
+        return;
+    }
     for (uint32_t i = 0; i < count; i++) {
-        if (kvs__rights_hide_keys(req, all[i].method)) {
-            key_keep(&all[i], kvs_slice(NULL, 0));
-        }
+        key_keep(&all[i], kvs_slice(NULL, 0));
     }
 }
 

@@ -81,8 +81,8 @@ struct restriction_rules {
     /* Returns why req->restrictions forbid the request, or NULL. `table` is the one in its path. */
     const char *(*refusal)(const struct kvs_request *req, struct kvs_slice table,
                            int replaces_tables, const char *setting);
-    /* Whether the caller must not see the keys for which others have called this method. */
-    int (*hides_keys)(const char *restrictions, const char *method);
+    /* Whether the caller must not see the keys of other callers' requests. */
+    int (*hides_keys)(const char *restrictions);
 };
 
 /* A plugin defines this, and links it into kvsd. It is not loaded, because `kvsd token new` has no

@@ -110,7 +110,7 @@ static void test_flags__restriction_without_rules__lets_nothing_through(void **s
     assert_int_equal(kvs__grant_read(GRANT, words, &g, NULL), KVS_EINVAL);
     assert_int_equal(kvs__rights_check_text("channels=a", NULL), KVS_EINVAL);
     assert_non_null(kvs__rights_refusal(kvs__access_now(), &req));
-    assert_true(kvs__rights_hide_keys(&req, "items.get"));
+    assert_true(kvs__rights_hide_keys(&req));
 }
 
 /* Only storage's procedure checks each command itself, and a table may be anywhere in a path. */

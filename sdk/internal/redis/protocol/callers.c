@@ -138,10 +138,9 @@ static const char *callers_refusal(const struct kvs_request *req, struct kvs_sli
                : NULL;
 }
 
-/* The method does not matter: batches and transactions reach the keys of a database, too. */
-static int callers_hide_keys(const char *restrictions, const char *method)
+/* This holds for all methods, because batches and transactions also reach a database's keys. */
+static int callers_hide_keys(const char *restrictions)
 {
-    (void)method;
     return restrictions_deny(restrictions, DENIABLE[CMD_keys], kvs_slice_str("")) ||
            restrictions_deny(restrictions, DENIABLE[CMD_slowlog], kvs_slice_str("get"));
 }
