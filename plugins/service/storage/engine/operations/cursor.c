@@ -95,9 +95,13 @@ const struct item *cursor_version(struct partition_cursor *c, void *entry)
     struct item *newest = c->secondary != 0 ? newest_of(c->p, entry) : entry;
     const struct item *it;
 
+    if (newest == NULL) {
+        c->undecided = 0;
+        return NULL;
+    }
     it = version_visible(&c->p->items, c->read == READ_WHOLE ? version_whole(c->p, newest) : newest,
                          c->read);
-    c->has_met_change |= newest != NULL && item_pending(&c->p->items, newest);
+    c->has_met_change |= item_pending(&c->p->items, newest) != 0;
     if (it == NULL || item_expired(it, c->now_ms)) {
         c->has_met_change |= it != NULL;
         c->undecided = c->read == READ_COMMITTED && version_undecided(c->p, newest, c->now_ms);
