@@ -8,7 +8,7 @@
  *    100 ms  heartbeat_interval
  *    100 ms  loan wait      an idle leader answers a follower that asks for loans
  *    200 ms  slow sync      a disk is slow from here on, if the others are much faster
- *    400 ms  lease
+ *    400 ms  lease          1 s while zones are far apart
  *    500 ms  fetch wait     an idle leader answers its follower
  *    500 ms  bad sync       a disk is reported as slow, whatever the others are
  *    600 ms  horizon        every lease has ended; a knock has no answer
@@ -24,6 +24,10 @@
 #define KVS_SERVICE_TIMING_H
 
 #include <stdint.h>
+
+/* Zones are far apart from this round trip on. Beyond the second one, a link counts as slow. */
+#define TRIP_FAR_US     40000u
+#define TRIP_LONGEST_US 400000u
 
 struct timing {
     uint64_t heartbeat_ms, lease_ms, session_ms;
@@ -115,6 +119,12 @@ static inline uint64_t timing_relapse_ms(struct timing t)
 static inline uint64_t timing_slow_wait_us(struct timing t)
 {
     return timing_at_least(t.session_ms / 60, 50) * 1000;
+}
+
+/* R18: the part of a wait that the round trip to another zone explains. */
+static inline uint64_t timing_distance_us(uint64_t trip_us)
+{
+    return trip_us <= TRIP_LONGEST_US ? trip_us : 0;
 }
 
 /* R18: whether a wait is slow beside the usual one. A sidelined server must do twice as well. */

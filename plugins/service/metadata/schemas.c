@@ -251,6 +251,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "tolerates?: {server: boolean, zone: boolean} (Whether all writes would go on after the loss "
      "of "
      "any one.), "
+     "round_trips?: [{from: string, to: string, ms: number}] (Between zones with storage "
+     "servers.), "
      "suggestions?: [{code: string, text: string, advice?: string, command?: string}] "
      "(Next steps; they do not affect the status.), cluster_id?: string, map_version?: integer, "
      "version?: string, jobs_running?: "

@@ -22,6 +22,7 @@
 #define SPLIT_FACTOR_MAX    8u /* children of a partition */
 #define TABLE_FORMER_MAX    8u
 #define NODE_ID_SIZE        64u
+#define OTHER_ZONE_MAX      8u /* the round trips to further zones are not measured */
 
 struct storage;
 struct part;
@@ -32,6 +33,8 @@ struct map_node {
     char rest[128];  /* address for clients; "" if it has none */
     char peer[128];  /* address for calls from this server; see node_way */
     char redis[128]; /* address for clients of the Redis protocol; "" if it has none */
+    char zone[NODE_ID_SIZE];
+    uint32_t other_zone; /* its number from 1 on, if that is not the zone of this server; or 0 */
     uint64_t node_epoch;
     uint32_t active, draining; /* a draining server is also active */
     uint32_t is_left_out;      /* R18: it is sidelined, and writes should not wait for it */

@@ -135,7 +135,8 @@ struct loop {
     uint64_t node_epoch; /* node epoch of this server when this loop last assigned roles */
     /* R14: leases that were granted under former settings may last until then. */
     uint64_t former_leases_ns;
-    uint32_t has_joined;   /* it has used a map that contains a registration of this process */
+    uint32_t has_ended_relay; /* see relay_end */
+    uint32_t has_joined;      /* it has used a map that contains a registration of this process */
     uint32_t has_repaired; /* a part has got its role without a new map, and may need a fetcher */
     /* Runs at the end of a round if the log or the role of a partition has changed (roles.c). */
     struct kvs_task progress;
@@ -259,6 +260,9 @@ struct storage {
     _Atomic uint32_t save_wishes;   /* number of requests for a snapshot of every partition */
     _Atomic uint64_t paid_until_ns; /* new replicas may fetch again at this time (pace.c) */
     _Atomic uint64_t paid_rate;     /* the bytes per second that this was computed with */
+    _Atomic uint64_t link_free_ns;  /* copies may use a link to a far zone again at this time */
+    /* The last round trip to each other_zone of the map, or 0 (node/ping.c). [0] stays 0. */
+    _Atomic uint64_t trips_us[1 + OTHER_ZONE_MAX];
     /* Strong reads of replicated partitions are allowed until this time (R14). */
     _Atomic uint64_t lease_until_ns;
     _Atomic uint64_t metadata_at;  /* the metadata server that heartbeats go to; set on loop 0 */
@@ -308,7 +312,7 @@ struct storage {
     struct figures *figures;
     struct usages *usages;
     struct tokens *tokens;
-    struct pings *pings; /* NULL until the metadata leader first asks for them */
+    struct pings *pings; /* NULL until the first one */
     struct drain *drain;
 
     /* When a backup last requested a page, by table id modulo 64 (backup.c). */
@@ -316,6 +320,16 @@ struct storage {
 };
 
 extern const struct kvs_mem_tag storage_service;
+
+/* The round trip to the zone of a server; 0: it is in the same zone, or that is unknown. */
+static inline uint64_t node_trip_us(const struct storage *s, const struct map *m, const char *id)
+{
+    int node = map_node_index(m, id);
+
+    return node < 0 ? 0
+                    : atomic_load_explicit(&s->trips_us[m->nodes[node].other_zone],
+                                           memory_order_relaxed);
+}
 
 /* The loop that the calling thread runs. */
 static inline const struct loop *loop_here(const struct storage *s)

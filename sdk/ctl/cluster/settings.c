@@ -14,6 +14,9 @@ static const char *value_text(struct ctl *ctl, const json_t *o, const char *name
     if (json_is_array(v)) {
         return list_text(ctl, v, NULL, ", ");
     }
+    if (json_is_string(v) && json_string_length(v) == 0 && strcmp(s_of(o, "unit"), "text") == 0) {
+        return "none";
+    }
     if (json_is_integer(v) && strstr(s_of(o, "name"), "_bytes") != NULL) {
         return kvs_bytes_text((uint64_t)json_integer_value(v), kvs_arena_alloc(&ctl->arena, 32));
     }
@@ -51,6 +54,22 @@ static enum outcome list_run(struct ctl *ctl)
     return DONE;
 }
 
+static json_t *value_of(const struct given *g)
+{
+    uint64_t n;
+
+    if (strcmp(g->value, "default") == 0) {
+        return json_null();
+    }
+    if (strcmp(g->name, "leader-zone") == 0) { /* the name of a zone may be a number */
+        return strcmp(g->value, "none") == 0 ? json_null() : json_string(g->value);
+    }
+    if (kvs_bytes_parse(kvs_slice_str(g->value), &n) == 0) {
+        return json_integer((json_int_t)n);
+    }
+    return json_string(g->value);
+}
+
 /* Converts options such as --replica-lag-time-max 20s to JSON. The server checks them. */
 static json_t *patch_of(struct ctl *ctl)
 {
@@ -58,18 +77,25 @@ static json_t *patch_of(struct ctl *ctl)
 
     for (size_t i = 0; i < ctl->line.given_count; i++) {
         const struct given *g = &ctl->line.given[i];
-        uint64_t n;
 
-        if (option_find(NULL, g->name) != NULL) {
-            continue;
+        if (option_find(NULL, g->name) == NULL) {
+            (void)json_object_set_new(patch, member_name(ctl, g->name), value_of(g));
         }
-        (void)json_object_set_new(patch, member_name(ctl, g->name),
-                                  strcmp(g->value, "default") == 0 ? json_null()
-                                  : kvs_bytes_parse(kvs_slice_str(g->value), &n) == 0
-                                      ? json_integer((json_int_t)n)
-                                      : json_string(g->value));
     }
     return patch;
+}
+
+/* The server accepts any name, because the servers of a zone may join later. */
+static void zone_check(struct ctl *ctl, const char *zone)
+{
+    const json_t *nodes = json_object_get(ctl_get(ctl, "/v1/nodes"), "nodes");
+
+    if (nodes != NULL && find_in(nodes, "rack", zone) == NULL) {
+        ctl_warn(ctl,
+                 textf(ctl,
+                       "no storage server is in zone '%s' yet; `kvsctl nodes list` shows the zones",
+                       shown(ctl, zone)));
+    }
 }
 
 static enum outcome change_run(struct ctl *ctl)
@@ -106,6 +132,9 @@ static enum outcome change_run(struct ctl *ctl)
             put_one(ctl, new, "name");
         }
     }
+    if (s_of(patch, "leader_zone")[0] != '\0') {
+        zone_check(ctl, s_of(patch, "leader_zone"));
+    }
     return DONE;
 }
 
@@ -118,6 +147,7 @@ const struct command SETTINGS_COMMANDS[] = {
     {"settings", "list", NULL, "list cluster-wide settings", NULL, "kvsctl settings", list_run,
      COMMAND_FIRST, NULL},
     {"settings", "change", NULL, "change settings on all servers", CHANGE_OPTIONS,
+     "kvsctl settings change --leader-zone frankfurt\n"
      "kvsctl settings change --replica-lag-time-max 20s\n"
      "kvsctl settings change --replica-lag-time-max default",
      change_run, COMMAND_ANY_OPTION, "--"},

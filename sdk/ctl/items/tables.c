@@ -100,7 +100,8 @@ static void show_facts(struct ctl *ctl, const json_t *table)
     static const struct fact USUAL[] = {
         {"index", "btree"}, {"compression", "lz4"}, {"unclean_recovery", "manual"}};
     static const char *const LIMITS[] = {"max_items", "max_bytes", "split_above_bytes"};
-    static const char *const RARE[] = {"durability", "when_full", "packing", "slots"};
+    static const char *const RARE[] = {"durability", "when_full", "packing", "slots",
+                                       "leader_zone"};
     struct fact left[FACTS_MAX], right[FACTS_MAX];
     size_t l = 0, r = 0, i;
     const json_t *o;
@@ -232,6 +233,8 @@ static enum outcome show_run(struct ctl *ctl)
     "check", "FILTER|none", "refuse values that do not pass this filter", OPTION_TEXT
 #define OPTION_KEEP_PREVIOUS                                                                       \
     "keep-previous", "true|false", "let watch show the values of removed items", OPTION_CHOICE
+#define OPTION_LEADER_ZONE                                                                         \
+    "leader-zone", "ZONE|none", "lead it from this zone, not from the cluster's", OPTION_TEXT
 
 static const struct option_row CREATE_OPTIONS[] = {
     {"partitions", "N", "number of partitions, spread over the servers", OPTION_NUMBER},
@@ -262,6 +265,7 @@ static const struct option_row CREATE_OPTIONS[] = {
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
     {"keys", "btree|hash", "hash: less memory, but items cannot be listed", OPTION_CHOICE},
     {"compression", "lz4|zlib|none", "compression on disk", OPTION_TEXT},
+    {OPTION_LEADER_ZONE},
     {"unclean-recovery", "manual|balanced|proactive",
      "if no replica is in sync: wait for an admin,\nelect the one last in sync, or elect any",
      OPTION_CHOICE},
@@ -302,6 +306,7 @@ static const struct option_row CHANGE_OPTIONS[] = {
      OPTION_CHOICE},
     {"when-full", "refuse|evict",
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
+    {OPTION_LEADER_ZONE},
     {"unclean-recovery", "manual|balanced|proactive",
      "if no replica is in sync: wait for an admin,\nelect the one last in sync, or elect any",
      OPTION_CHOICE},
@@ -373,7 +378,8 @@ static json_t *setting_of(struct ctl *ctl, const struct given *g)
     if (strcmp(g->name, "keep-previous") == 0) {
         return json_boolean(strcmp(g->value, "true") == 0);
     }
-    if (strcmp(g->name, "check") == 0 && strcmp(g->value, "none") == 0) {
+    if ((strcmp(g->name, "check") == 0 || strcmp(g->name, "leader-zone") == 0) &&
+        strcmp(g->value, "none") == 0) {
         return json_null();
     }
     return json_string(g->value);

@@ -20,5 +20,6 @@
 #define KVS_LEVEL_RIDERS         12u /* a transaction can be answered before it is applied */
 #define KVS_LEVEL_RULES          12u /* checks, unique indexes, and queries in transactions */
 #define KVS_LEVEL_KEPT_DRAINS    12u /* a canceled removal leaves a drained server drained */
+#define KVS_LEVEL_REGIONS        12u /* leader_zone, and longer leases for distant zones */
 
 #endif

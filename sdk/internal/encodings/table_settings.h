@@ -81,7 +81,10 @@ static inline int table_roots_fit(uint64_t roots, uint64_t partitions)
               TEXT, check, .is_sparse = 1)                                                         \
     ALTERABLE(keep_previous, "boolean (the change feed shows the value that a delete, an expiry "  \
                              "or an eviction has removed. Default: false)",                        \
-              FLAG, keeps_previous, .is_sparse = 1)
+              FLAG, keeps_previous, .is_sparse = 1)                                                \
+    ALTERABLE(leader_zone, "string|null (the zone whose servers lead its partitions; null: the "   \
+                           "cluster's `leader_zone`)",                                             \
+              TEXT, leader_zone, .is_sparse = 1)
 /* clang-format on */
 
 #endif

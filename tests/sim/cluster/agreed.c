@@ -303,9 +303,11 @@ static void tell(struct agreed *log, struct member *m)
 {
     struct world *w = log->world;
     struct news *news = world_alloc(sizeof *news);
+    uint64_t ns;
 
     *news = (struct news){m, log->term, log->count, (int)log->leader->node->index, log->voters};
-    world_after(w, world_random(w, world_random(w, 20) == 0 ? 500 * MS : 2 * MS), news_arrive,
+    ns = world_random(w, world_random(w, 20) == 0 ? 500 * MS : 2 * MS);
+    world_after(w, ns + regions_way_ns(w, log->leader->node->index, m->node->index), news_arrive,
                 news);
 }
 
@@ -449,6 +451,7 @@ static int submit(struct member *m, struct kvs_proposal *p, struct kvs_slice ent
     if (!m->started) {
         return KVS_ESTATE;
     }
+    ready += regions_quorum_ns(w, m->node->index);
     p->loop = m->node->host->loop_current(m->node->host->ctx);
     if (!believes_to_lead(m)) {
         answer(m->node, p, KVS_ENOTLEADER);

@@ -51,7 +51,8 @@
 #define TROUBLE_MAX 64u
 #define CLIENT      NODE_MAX /* index of the clients in the network */
 #define MS          UINT64_C(1000000)
-#define DISK_MS     3u    /* maximum duration of a disk operation */
+#define DISK_MS     3u /* maximum duration of a disk operation */
+#define ZONE_COUNT  3u
 #define PATIENCE_MS 3000u /* timeout of clients */
 
 struct world;
@@ -76,6 +77,7 @@ struct conf {
     uint32_t restores;     /* tables are restored (restores.c) */
     uint32_t renames;      /* two tables exchange their names (renames.c) */
     uint32_t zones;        /* the servers are in three zones */
+    uint32_t regions;      /* with zones: they are far apart (regions.c) */
     uint32_t repairs;      /* the replicas of a server that is down are soon rebuilt elsewhere */
     uint32_t standbys;     /* with repairs: two of five metadata servers do not vote (seats.c) */
     uint32_t late;         /* with disks: a probation waits too briefly (late.c) */
@@ -132,6 +134,7 @@ struct world {
     struct {
         uint32_t cut[NODE_MAX + 1][NODE_MAX + 1];     /* [from][to]: troubles that cut this link */
         uint32_t slow_ms[NODE_MAX + 1][NODE_MAX + 1]; /* [from][to]: added to each message */
+        uint32_t trip_ms[ZONE_COUNT][ZONE_COUNT];     /* between zones; only with conf.regions */
         uint32_t loss;                                /* messages lost per 1,000 */
         uint32_t is_truthful;                         /* knocks tell whether a server is there */
         uint64_t sent, lost;
@@ -253,6 +256,23 @@ void agreed_depose(struct world *w);
 struct node *agreed_leader(const struct world *w);
 uint64_t agreed_term(const struct world *w);
 uint32_t agreed_voters(const struct world *w); /* a bit for each node that votes */
+
+/* ---- regions.c ------------------------------------------------------------------------------- */
+
+extern const char *const ZONES[ZONE_COUNT];
+
+static inline uint32_t zone_of(uint32_t node)
+{
+    return node % ZONE_COUNT;
+}
+
+/* Moves the zones apart, and gives one of them the leaders. */
+void regions_begin(struct world *w);
+/* What the distance adds to a message, and to a commit of this metadata server. */
+uint64_t regions_way_ns(struct world *w, uint32_t from, uint32_t to);
+uint64_t regions_quorum_ns(struct world *w, uint32_t node);
+/* Without other troubles: zones go silent, or lose each other. */
+void regions_judge(struct world *w);
 
 /* ---- seats.c --------------------------------------------------------------------------------- */
 

@@ -35,15 +35,13 @@ void node_set_clock(struct node *n)
 
 static void host_make(struct node *n)
 {
-    static const char *const ZONES[] = {"east", "north", "west"};
-
     n->mock = kvs_mock_new(&(struct kvs_mock_conf){.seed = world_random(n->world, UINT64_MAX),
                                                    .loop_count = 1 + n->index % 2,
                                                    .log_level = KVS_LOG_INFO,
                                                    .node_id = n->id});
     n->host = kvs_mock_host(n->mock);
     if (n->world->conf->zones) {
-        ((struct kvs_host *)(uintptr_t)n->host)->rack = ZONES[n->index % KVS_ARRAY_COUNT(ZONES)];
+        ((struct kvs_host *)(uintptr_t)n->host)->rack = ZONES[zone_of(n->index)];
     }
     kvs_mock_advance(n->mock, node_clock(n, n->world->now));
     node_set_clock(n);

@@ -74,7 +74,9 @@ static void carry(struct exchange *x, uint32_t from, uint32_t to, void (*arrive)
         return;
     }
     if (w->wire.cut[from][to] == 0 && world_random(w, 1000) >= w->wire.loss) {
-        world_after(w, delay(w) + w->wire.slow_ms[from][to] * MS, arrive, x);
+        uint64_t ns = delay(w) + w->wire.slow_ms[from][to] * MS;
+
+        world_after(w, ns + regions_way_ns(w, from, to), arrive, x);
         return;
     }
     w->wire.lost++;

@@ -535,7 +535,8 @@ static void preferred(struct metadata *self, struct kvs_request *req)
         return;
     }
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
-        led += t->partitions[i].leader == t->partitions[i].replicas[0];
+        led += t->partitions[i].leader ==
+               (int32_t)state_preferred(&self->view->state, t, &t->partitions[i]);
     }
     metadata_reply(self, req, 200,
                    json_pack("{s:I, s:I}", "partitions", (json_int_t)t->spec.partitions,

@@ -196,6 +196,10 @@ static json_t *settings_json(const struct metadata *self)
 
         (void)json_object_set_new(o, SETTINGS[i].name, json_integer((json_int_t)v));
     }
+    if (self->view->state.is_far) { /* R25: it explains the lease */
+        (void)json_object_set_new(o, "far", json_true());
+    }
+    leader_zone_save(&self->view->state, o);
     former_leases_save(&self->view->state, o);
     return o;
 }

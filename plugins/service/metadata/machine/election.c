@@ -120,21 +120,53 @@ static int is_fittest(const struct meta_state *s, const struct meta_table *t,
            cost <= lowest_cost(s, t, p, state_slots_in(p, IN_ISR), s->nodes[slot].state);
 }
 
-/* R7: chooses among the fittest of these nodes that have this state: the preferred replica,
- * otherwise the node that leads the fewest partitions. If several lead equally few, the first of
- * them is chosen. Returns -1 if there is none. */
+/* The fittest of these nodes that have this state. R15: if the zone for leaders has some of them,
+ * only those. */
+static struct slots candidates_of(const struct meta_state *s, const struct meta_table *t,
+                                  const struct meta_partition *p, struct slots among,
+                                  uint32_t node_state)
+{
+    uint32_t cost = lowest_cost(s, t, p, among, node_state);
+    struct slots all = {0}, in_zone = {0};
+
+    for (uint8_t i = 0; i < among.count; i++) {
+        uint16_t slot = among.at[i];
+
+        if (s->nodes[slot].state != node_state || leader_cost(s, t, p, slot) > cost) {
+            continue;
+        }
+        all.at[all.count++] = slot;
+        if (state_in_leader_zone(s, t, slot)) {
+            in_zone.at[in_zone.count++] = slot;
+        }
+    }
+    return in_zone.count > 0 ? in_zone : all;
+}
+
+uint32_t state_preferred(const struct meta_state *s, const struct meta_table *t,
+                         const struct meta_partition *p)
+{
+    struct slots best;
+
+    if (state_leader_zone(s, t)[0] == '\0') {
+        return p->replicas[0];
+    }
+    best = candidates_of(s, t, p, state_slots_in(p, IN_ISR), NODE_ACTIVE);
+    return best.count > 0 && state_in_leader_zone(s, t, best.at[0]) ? best.at[0] : p->replicas[0];
+}
+
+/* R7: chooses among the candidates: the first replica, otherwise the node that leads the fewest
+ * partitions. If several lead equally few, the first of them is chosen. Returns -1 if there is
+ * none. */
 static int32_t choose(struct meta_work *w, const struct meta_table *t,
                       const struct meta_partition *p, struct slots among, uint32_t node_state)
 {
-    uint32_t cost = lowest_cost(w->s, t, p, among, node_state);
+    const struct slots candidates = candidates_of(w->s, t, p, among, node_state);
     int32_t best = -1;
 
-    for (uint8_t i = 0; i < among.count; i++) {
-        uint32_t slot = among.at[i];
+    for (uint8_t i = 0; i < candidates.count; i++) {
+        uint32_t slot = candidates.at[i];
 
-        if (w->s->nodes[slot].state != node_state || leader_cost(w->s, t, p, slot) > cost) {
-            continue;
-        }
         if (slot == p->replicas[0]) {
             return (int32_t)slot;
         }
@@ -446,14 +478,62 @@ static void partition_lead_by(struct meta_work *w, struct meta_table *t, struct 
     t->changed = w->s->version + 1;
 }
 
-/* ---- commands: leaders.prefer, partition.recover --------------------------------------------- */
+/* ---- commands: leaders.gather, leaders.prefer, partition.recover ----------------------------- */
 
 static int prefers_another(const struct meta_state *s, const struct meta_table *t,
                            const struct meta_partition *p)
 {
-    return p->leader >= 0 && p->leader != p->replicas[0] &&
-           s->nodes[p->replicas[0]].state == NODE_ACTIVE &&
-           state_is_in(p, p->replicas[0], IN_ISR) && is_fittest(s, t, p, p->replicas[0]);
+    uint32_t slot = state_preferred(s, t, p);
+
+    return p->leader >= 0 && p->leader != (int32_t)slot && s->nodes[slot].state == NODE_ACTIVE &&
+           state_is_in(p, slot, IN_ISR) && is_fittest(s, t, p, slot);
+}
+
+int32_t state_zone_heir(const struct meta_state *s, const struct meta_table *t,
+                        const struct meta_partition *p)
+{
+    uint32_t slot;
+
+    if (p->leader < 0 || p->handed || state_in_leader_zone(s, t, (uint32_t)p->leader)) {
+        return -1;
+    }
+    slot = state_preferred(s, t, p);
+    return state_in_leader_zone(s, t, slot) && prefers_another(s, t, p) ? (int32_t)slot : -1;
+}
+
+/* R15: {"op":"leaders.gather","nodes":[slot..],"max":n}: these nodes take the leaderships that belong in
+ * their zone. */
+int leaders_gather(struct meta_work *w, const json_t *cmd)
+{
+    const json_t *nodes = json_object_get(cmd, "nodes");
+    uint8_t is_named[META_NODE_MAX] = {0};
+    uint64_t max = 0, moved = 0;
+
+    if (command_u64(cmd, "max", UINT32_MAX, &max) != 0) {
+        return KVS_EINVAL;
+    }
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        json_int_t slot = json_integer_value(json_array_get(nodes, i));
+
+        if (slot < 0 || slot >= w->s->node_count) {
+            return KVS_EINVAL;
+        }
+        is_named[slot] = 1;
+    }
+    for (uint32_t k = 0; k < w->s->table_count; k++) {
+        struct meta_table *t = w->s->tables[k];
+
+        for (uint32_t i = 0; i < t->spec.partitions && moved < max; i++) {
+            int32_t heir = state_zone_heir(w->s, t, &t->partitions[i]);
+
+            if (heir >= 0 && is_named[heir]) {
+                t = state_own(w->s, t);
+                partition_lead_by(w, t, &t->partitions[i], (uint32_t)heir);
+                moved++;
+            }
+        }
+    }
+    return moved == 0 ? COMMAND_NO_EFFECT : 0;
 }
 
 uint32_t table_prefer(struct meta_work *w, struct meta_table *shared, uint32_t max, int settled)
@@ -464,7 +544,7 @@ uint32_t table_prefer(struct meta_work *w, struct meta_table *shared, uint32_t m
     for (uint32_t i = 0; i < t->spec.partitions && moved < max; i++) {
         if (prefers_another(w->s, t, &t->partitions[i]) && !(settled && t->partitions[i].handed)) {
             t = state_own(w->s, t);
-            partition_lead_by(w, t, &t->partitions[i], t->partitions[i].replicas[0]);
+            partition_lead_by(w, t, &t->partitions[i], state_preferred(w->s, t, &t->partitions[i]));
             moved++;
         }
     }
@@ -570,9 +650,10 @@ uint32_t state_leader_imbalance(const struct meta_state *s)
     for (uint32_t t = 0; t < s->table_count; t++) {
         for (uint32_t i = 0; i < s->tables[t]->spec.partitions; i++) {
             const struct meta_partition *p = &s->tables[t]->partitions[i];
+            uint32_t slot = state_preferred(s, s->tables[t], p);
 
-            preferred[p->replicas[0]]++;
-            away[p->replicas[0]] += !p->handed && prefers_another(s, s->tables[t], p);
+            preferred[slot]++;
+            away[slot] += !p->handed && prefers_another(s, s->tables[t], p);
         }
     }
     for (uint32_t i = 0; i < s->node_count; i++) {

@@ -535,6 +535,9 @@ static int load_settings(struct meta_state *s, const json_t *o)
             return KVS_ECORRUPT;
         }
     }
+    if (leader_zone_read(json_object_get(o, LEADER_ZONE), s->leader_zone, NULL) != 0) {
+        return KVS_ECORRUPT;
+    }
     return json_is_object(o) ? 0 : KVS_ECORRUPT;
 }
 
@@ -616,6 +619,7 @@ static int load_rest(struct meta_state *s, const json_t *root)
     history_parse(json_object_get(root, "eras"), &s->history);
     s->lost = seen_map_read(json_object_get(root, "lost"));
     s->short_leases = json_is_true(json_object_get(root, "short_leases"));
+    s->is_far = json_is_true(json_object_get(root, "far"));
     rc = rc != 0 ? rc : load_members(s, json_object_get(root, "members"));
     rc = rc != 0 ? rc : marks_load(s, root);
     rc = rc != 0 ? rc : procedures_load(s, root);

@@ -89,6 +89,7 @@ void table_settle(struct meta_work *w, struct meta_table *t);
  * settled: see leaders_prefer. */
 uint32_t table_prefer(struct meta_work *w, struct meta_table *shared, uint32_t max, int settled);
 int leaders_prefer(struct meta_work *w, const json_t *cmd, uint64_t *ret_moved);
+int leaders_gather(struct meta_work *w, const json_t *cmd);
 int partition_recover(struct meta_work *w, const json_t *cmd);
 
 /* ---- what a node may have lost (trust.c) ----------------------------------------------------- */
@@ -270,6 +271,7 @@ void index_checks_fini(struct meta_index_checks *c);
 /* settings.c */
 int settings_set(struct meta_work *w, const json_t *cmd);
 int leases_shorten(struct meta_work *w, const json_t *cmd);
+int zones_distance(struct meta_work *w, const json_t *cmd);
 /* alter.c */
 int isr_alter(struct meta_work *w, const json_t *cmd);
 /* kept.c */

@@ -165,7 +165,7 @@ void place_table(struct meta_work *w, struct meta_table *t, const json_t *placem
         }
         roster_isr_set(p, p->replicas, active, t->spec.min_isr);
         KVS_ASSERT(s->host, active > 0 && p->replica_count == t->spec.replication_factor);
-        p->leader = p->replicas[0];
+        p->leader = (int32_t)state_preferred(s, t, p);
         p->leader_epoch = s->dropped_epoch + 1;
         p->partition_epoch = 1;
     }

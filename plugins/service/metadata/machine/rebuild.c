@@ -239,6 +239,8 @@ static int table_take(struct meta_state *s, const json_t *o, const struct cast *
 static void settings_take(struct meta_state *s, const json_t *values)
 {
     s->short_leases = 1;
+    s->is_far = json_is_true(json_object_get(values, "far"));
+    (void)leader_zone_read(json_object_get(values, LEADER_ZONE), s->leader_zone, NULL);
     for (int i = 0; i < SETTING_COUNT; i++) {
         uint64_t v;
 

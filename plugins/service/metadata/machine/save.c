@@ -26,7 +26,7 @@
  *    "renaming":{"version","sides":[{"table","name"}]},      only while one is running
  *    "marks":[{"id","mark":N}],                       only if there are any
  *    "level":N,                                       only from level 3 on
- *    "short_leases":true,                             only if it is set
+ *    "short_leases":true,"far":true,                  each only if it is set
  *    "former_leases":N,"former_leases_until":N,       both only if they are set
  *    "tokens":"<lines>","tokens_version":N,           both only if there has been a token
  *    "outages":"<lines>","lasting":"<object>",        each only if there are any
@@ -216,6 +216,7 @@ static json_t *settings_json(const struct meta_state *s)
                                       json_integer((json_int_t)s->settings[i]));
         }
     }
+    leader_zone_save(s, o);
     return o;
 }
 
@@ -325,6 +326,9 @@ char *state_save(const struct meta_state *s)
     }
     if (s->short_leases) {
         (void)json_object_set_new(root, "short_leases", json_true());
+    }
+    if (s->is_far) {
+        (void)json_object_set_new(root, "far", json_true());
     }
     former_leases_save(s, root);
     history_save(s, root);

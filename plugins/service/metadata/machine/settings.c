@@ -8,7 +8,9 @@
 
 #define SHORT_HEARTBEAT_MS   100u
 #define HEARTBEATS_PER_LEASE 4u
-#define CLOCKS_APART_MS      60000u /* how much the clocks of servers may differ */
+/* A heartbeat that is forwarded takes two round trips, and a lease has to outlast two of them. */
+#define FAR_LEASE_MS    1000u
+#define CLOCKS_APART_MS 60000u /* how much the clocks of servers may differ */
 
 const struct setting_def SETTINGS[SETTING_COUNT] = {
     [SETTING_SESSION_TIMEOUT] =
@@ -61,6 +63,21 @@ const struct setting_def SETTINGS[SETTING_COUNT] = {
          "0s: without limit"},
 };
 
+static uint64_t longer(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms > b_ms ? a_ms : b_ms;
+}
+
+/* R14: it stays well below the times after which another server may take over. */
+static uint64_t far_lease_ms(const struct meta_state *s)
+{
+    uint64_t session_ms = s->settings[SETTING_SESSION_TIMEOUT]; /* UINT64_MAX if it is not set */
+    uint64_t lag_ms = s->settings[SETTING_REPLICA_LAG_TIME_MAX];
+    uint64_t most_ms = (session_ms < lag_ms ? session_ms : lag_ms) / 2;
+
+    return most_ms < FAR_LEASE_MS ? most_ms : FAR_LEASE_MS;
+}
+
 uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
 {
     uint64_t beat_ms = s->settings[SETTING_HEARTBEAT_INTERVAL], fallback = SETTINGS[which].fallback;
@@ -70,7 +87,7 @@ uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
         return SHORT_HEARTBEAT_MS;
     }
     if (s->short_leases && which == SETTING_LEASE && beat_ms < fallback / HEARTBEATS_PER_LEASE) {
-        return beat_ms * HEARTBEATS_PER_LEASE;
+        return longer(beat_ms * HEARTBEATS_PER_LEASE, s->is_far ? far_lease_ms(s) : 0);
     }
     return s->level < KVS_LEVEL_SAME_DEFAULTS ? origin_default(s, which) : fallback;
 }
@@ -90,28 +107,48 @@ uint64_t settings_horizon_ms(const struct meta_state *s)
     return setting_get(s, SETTING_LEASE) + 2 * setting_get(s, SETTING_HEARTBEAT_INTERVAL);
 }
 
-static uint64_t longer(uint64_t a_ms, uint64_t b_ms)
+/* The new horizon counts, too, because leases.shorten may lower it next. */
+static void former_leases_note(struct meta_state *s, uint64_t before_ms, uint64_t now_ms)
 {
-    return a_ms > b_ms ? a_ms : b_ms;
+    uint64_t ms = longer(longer(before_ms, settings_horizon_ms(s)),
+                         now_ms < s->former_leases_until_ms ? s->former_leases_ms : 0);
+
+    s->former_leases_ms = ms < UINT32_MAX ? ms : UINT32_MAX;
+    ms = longer(now_ms + s->former_leases_ms + CLOCKS_APART_MS, s->former_leases_until_ms + 1);
+    s->former_leases_until_ms = ms < INT64_MAX ? ms : INT64_MAX;
 }
 
-/* The new horizon counts, too, because leases.shorten may lower it next. */
 void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_MAX],
                       uint64_t now_ms)
 {
     uint64_t before_ms = settings_horizon_ms(s), session_ms = s->settings[SETTING_SESSION_TIMEOUT];
-    uint64_t ms;
 
     memcpy(s->settings, wanted, sizeof s->settings);
-    if (now_ms == 0 || (settings_horizon_ms(s) == before_ms &&
-                        s->settings[SETTING_SESSION_TIMEOUT] == session_ms)) {
-        return;
+    if (now_ms != 0 && (settings_horizon_ms(s) != before_ms ||
+                        s->settings[SETTING_SESSION_TIMEOUT] != session_ms)) {
+        former_leases_note(s, before_ms, now_ms);
     }
-    ms = longer(longer(before_ms, settings_horizon_ms(s)),
-                now_ms < s->former_leases_until_ms ? s->former_leases_ms : 0);
-    s->former_leases_ms = ms < UINT32_MAX ? ms : UINT32_MAX;
-    ms = longer(now_ms + s->former_leases_ms + CLOCKS_APART_MS, s->former_leases_until_ms + 1);
-    s->former_leases_until_ms = ms < INT64_MAX ? ms : INT64_MAX;
+}
+
+int leader_zone_read(const json_t *value, char *ret_zone, struct kvs_error *err)
+{
+    const char *text = value == NULL || json_is_null(value) ? "" : json_string_value(value);
+
+    if (text == NULL || strlen(text) >= META_NODE_ID_SIZE) {
+        return kvs_err(err, KVS_EINVAL,
+                       "'" LEADER_ZONE
+                       "' must be the name of a zone, as a text of at most %u bytes",
+                       META_NODE_ID_SIZE - 1);
+    }
+    memcpy(ret_zone, text, strlen(text) + 1);
+    return 0;
+}
+
+void leader_zone_save(const struct meta_state *s, json_t *settings)
+{
+    if (s->leader_zone[0] != '\0') {
+        (void)json_object_set_new(settings, LEADER_ZONE, json_string(s->leader_zone));
+    }
 }
 
 int setting_find(const char *name)
@@ -174,6 +211,7 @@ int settings_set(struct meta_work *w, const json_t *cmd)
 {
     struct meta_state *s = w->s;
     const json_t *values = json_object_get(cmd, "values");
+    const json_t *zone = json_object_get(values, LEADER_ZONE);
     uint64_t wanted[META_SETTING_MAX];
     void *it;
 
@@ -186,6 +224,9 @@ int settings_set(struct meta_work *w, const json_t *cmd)
         int i = setting_find(json_object_iter_key(it));
         const json_t *v = json_object_iter_value(it);
 
+        if (strcmp(json_object_iter_key(it), LEADER_ZONE) == 0) {
+            continue;
+        }
         if (i < 0) {
             return KVS_EINVAL;
         }
@@ -194,6 +235,9 @@ int settings_set(struct meta_work *w, const json_t *cmd)
         } else if (setting_read(&SETTINGS[i], v, &wanted[i], NULL) != 0) {
             return KVS_EINVAL;
         }
+    }
+    if (zone != NULL && leader_zone_read(zone, s->leader_zone, NULL) != 0) {
+        return KVS_EINVAL;
     }
     settings_replace(s, wanted, w->level >= KVS_LEVEL_CARRIED ? w->now : 0);
     return 0;
@@ -206,5 +250,19 @@ int leases_shorten(struct meta_work *w, const json_t *cmd)
         return COMMAND_NO_EFFECT;
     }
     w->s->short_leases = 1;
+    return 0;
+}
+
+/* R14: {"op":"zones.distance","far":true|false} */
+int zones_distance(struct meta_work *w, const json_t *cmd)
+{
+    uint64_t before_ms = settings_horizon_ms(w->s);
+    uint32_t is_far = json_is_true(json_object_get(cmd, "far"));
+
+    if (w->s->is_far == is_far) {
+        return COMMAND_NO_EFFECT;
+    }
+    w->s->is_far = is_far;
+    former_leases_note(w->s, before_ms, w->now);
     return 0;
 }

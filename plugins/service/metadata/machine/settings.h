@@ -9,6 +9,8 @@
 #include "kvs/error.h"
 
 #define META_SETTING_MAX 16u
+/* The only setting that is a text. It has no row in SETTINGS. */
+#define LEADER_ZONE "leader_zone"
 
 struct meta_state;
 
@@ -44,7 +46,12 @@ extern const struct setting_def SETTINGS[SETTING_COUNT];
 
 /* R14: how long a lease may last after the settings that have allowed it were last confirmed. */
 uint64_t settings_horizon_ms(const struct meta_state *s);
-/* Replaces all settings. `now_ms` is 0 by the rules of former releases. */
+/* Reads a value of LEADER_ZONE into `ret_zone`, which has META_NODE_ID_SIZE bytes. NULL and null
+ * mean none. */
+int leader_zone_read(const json_t *value, char *ret_zone, struct kvs_error *err);
+/* Adds LEADER_ZONE to an object of settings, if it is set. */
+void leader_zone_save(const struct meta_state *s, json_t *settings);
+/* Replaces all settings of SETTINGS. `now_ms` is 0 by the rules of former releases. */
 void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_MAX],
                       uint64_t now_ms);
 /* The value of a setting that is not set. With s->short_leases, heartbeats are frequent, and a

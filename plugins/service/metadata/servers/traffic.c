@@ -9,6 +9,7 @@
  *             "read_p50_us","read_p99_us","write_p50_us","write_p99_us","sync_us",
  *             "cut_from":[ids of the servers that do not answer its fetches],
  *             "slow":[ids of the followers that it waits long for],"wait_us","ping_us",
+ *             "trips":{zone: the round trip to it in microseconds},
  *             "crowded":[ids of the tables that are near their max_items or max_bytes],
  *             "large","busy":[ids of the tables that need more partitions for that reason],
  *             "large_groups","busy_groups":[[id of such a table, what most of that is about]..],
@@ -89,7 +90,7 @@ struct traffic {
     uint32_t next, count;
     uint64_t diverged[DIVERGED_MAX], named[TABLE_NEEDS][NAMED_MAX], loose[NAMED_MAX];
     struct links links;
-    json_t *held;
+    json_t *held, *trips;
     struct group {
         uint64_t table_id;
         char label[64];
@@ -169,6 +170,8 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
     take_text(stats, "redis_prefix", t->redis_prefix, sizeof t->redis_prefix);
     json_decref(t->held);
     t->held = json_incref(json_object_get(stats, "held"));
+    json_decref(t->trips);
+    t->trips = json_incref(json_object_get(stats, "trips"));
     t->knows_plugins |= json_object_get(stats, "checkup") != NULL;
     for (size_t i = 0; i < TABLE_NEEDS; i++) {
         take_ids(json_object_get(stats, NEEDS[i]), t->named[i], NAMED_MAX);
@@ -348,6 +351,13 @@ const json_t *traffic_held(const struct metadata *self, uint32_t slot)
     return t == NULL || !state_is_live(&self->view->state.nodes[slot]) ? NULL : t->held;
 }
 
+json_t *traffic_trips(const struct metadata *self, uint32_t slot)
+{
+    const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
+
+    return t == NULL || !state_is_live(&self->view->state.nodes[slot]) ? NULL : t->trips;
+}
+
 const struct links *traffic_links(const struct metadata *self, uint32_t slot)
 {
     static const struct links NONE;
@@ -383,6 +393,7 @@ void traffic_fini(struct metadata *self)
 {
     for (uint32_t i = 0; i < META_NODE_MAX; i++) {
         json_decref(self->traffic[i] == NULL ? NULL : self->traffic[i]->held);
+        json_decref(self->traffic[i] == NULL ? NULL : self->traffic[i]->trips);
         kvs_free(self->host, &TAG, self->traffic[i], sizeof *self->traffic[i]);
         self->traffic[i] = NULL;
     }

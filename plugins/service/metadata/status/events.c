@@ -237,6 +237,9 @@ static void compare_rest(struct scribe *w, const struct meta_state *was,
             note(w, "info", SETTINGS[i].name, "was changed");
         }
     }
+    if (strcmp(was->leader_zone, is->leader_zone) != 0) {
+        note(w, "info", LEADER_ZONE, "was changed");
+    }
 }
 
 void events_view(struct metadata *self, const struct meta_state *was, const struct view *v)

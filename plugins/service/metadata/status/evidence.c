@@ -3,7 +3,8 @@
  * What heartbeats show against a storage server; see sideline.h.
  *
  *   slow replica  a leader waits ten times as long for it as for another follower, or its round
- *                 trips take ten times as long as a round trip and a sync elsewhere
+ *                 trips take ten times as long as a round trip and a sync elsewhere; in either case
+ *                 also ten times as long as the distance of its zone explains
  *   slow disk     its syncs are slow, and take five times as long as those of most others; less
  *                 clearly if theirs stall, too: then a single sync decides which disk is slowest
  *   full disk     it refuses writes that the other replicas of some partition could take
@@ -223,7 +224,11 @@ static int is_remote(const struct metadata *self, uint32_t slot, int is_sideline
                             ? others_us(self, slot, trip_us)
                             : 0;
 
-    return usual_us != 0 && timing_is_slow(metadata_timing(self), us, usual_us, is_sidelined);
+    if (usual_us == 0) {
+        return 0;
+    }
+    usual_us = timing_at_least(usual_us, distance_us(self, self->view->state.nodes[slot].rack));
+    return timing_is_slow(metadata_timing(self), us, usual_us, is_sidelined);
 }
 
 /* A server that copies replicas has more to do than the others, for a while. */

@@ -384,5 +384,6 @@ json_t *figures(struct storage *s)
     }
     (void)json_object_set_new(stats, "index_checks", index_checks_report(s));
     (void)json_object_set_new(stats, "held", held_report(s));
+    (void)json_object_set_new(stats, "trips", ping_trips(s));
     return stats;
 }

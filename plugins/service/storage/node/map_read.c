@@ -327,6 +327,27 @@ static void read_endpoints(const struct storage *s, struct map_node *n, const js
     }
 }
 
+static void zones_number(struct map *m, const char *own)
+{
+    const char *names[OTHER_ZONE_MAX];
+    uint32_t count = 0;
+
+    for (struct map_node *n = m->nodes; own[0] != '\0' && n < m->nodes + m->node_count; n++) {
+        uint32_t k = 0;
+
+        if (n->zone[0] == '\0' || strcmp(n->zone, own) == 0) {
+            continue;
+        }
+        while (k < count && strcmp(names[k], n->zone) != 0) {
+            k++;
+        }
+        if (k == count && count < OTHER_ZONE_MAX) {
+            names[count++] = n->zone;
+        }
+        n->other_zone = k < count ? k + 1 : 0;
+    }
+}
+
 static int read_nodes(struct storage *s, struct map *m, const json_t *list)
 {
     size_t n = json_array_size(list);
@@ -341,6 +362,7 @@ static int read_nodes(struct storage *s, struct map *m, const json_t *list)
         struct map_node *node = &m->nodes[i];
 
         (void)snprintf(node->id, sizeof node->id, "%s", text_at(o, "id"));
+        (void)snprintf(node->zone, sizeof node->zone, "%s", text_at(o, "rack"));
         node->node_epoch = number_at(o, "node_epoch");
         node->active = strcmp(text_at(o, "state"), "fenced") != 0;
         node->draining = strcmp(text_at(o, "state"), "draining") == 0;
@@ -352,6 +374,7 @@ static int read_nodes(struct storage *s, struct map *m, const json_t *list)
         read_endpoints(s, node, json_object_get(o, "endpoints"));
     }
     m->me = map_node_index(m, s->host->node_id);
+    zones_number(m, s->host->rack);
     return 0;
 }
 

@@ -226,6 +226,7 @@ json_t *contact_marked(const struct storage *s, enum mark_kind kind);
 
 void ping_look(struct storage *s, uint64_t now_ns); /* called like disk_look */
 uint64_t ping_us(const struct storage *s);          /* the shorter of two round trips; 0: unknown */
+json_t *ping_trips(const struct storage *s);        /* {zone: microseconds}; NULL: none is known */
 
 /* ---- tokens.c -------------------------------------------------------------------------------- */
 

@@ -218,6 +218,39 @@ static int give(struct fetch_share *sh, const struct part *part, const struct fe
     return 0;
 }
 
+/* Answers as a follower; see relay.c. Only the leader says where a log diverges. */
+static void visit_relayed(struct fetch_share *sh, struct part *part,
+                          const struct fetch_position *at)
+{
+    const struct partition *p = part->partition;
+    struct fetch_entry e = {.stream = at->stream,
+                            .leader_epoch = part->leader_epoch,
+                            .hw = timing_at_most(partition_hw(p), partition_durable(p)),
+                            .leo = partition_leo(p)};
+    size_t where = entry_room(sh);
+
+    if (diverges(p, at, &e)) {
+        e.status = FETCH_FAILED;
+    } else if (at->offset == 0 && partition_forgot_epoch(p, at->last_epoch)) {
+        e.status = FETCH_TOO_OLD;
+    } else if (at->offset < e.hw) {
+        relay_hold(part, at->offset);
+        if (give(sh, part, at, &e, where)) {
+            return;
+        }
+    }
+    put_entry(sh, &e, where);
+}
+
+static void visit_unled(struct fetch_share *sh, struct part *part, const struct fetch_position *at)
+{
+    if (relay_may_serve(part, at->leader_epoch)) {
+        visit_relayed(sh, part, at);
+    } else {
+        put_not_leader(sh, at);
+    }
+}
+
 static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
 {
     struct part *part = part_of(sh, at);
@@ -232,7 +265,7 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
         return;
     }
     if (!leads_at(part, at)) {
-        put_not_leader(sh, at);
+        visit_unled(sh, part, at);
         return;
     }
     e.leader_epoch = part->leader_epoch;

@@ -203,7 +203,7 @@ static int put_position(struct fetcher *f, struct part *part)
         f->call.wishes |= FETCH_BORROWS;
     }
     f->durable_seen += p.offset;
-    part->asked_ns = at != NULL ? f->asked_ns : 0;
+    part->asked_ns = at != NULL && !part_is_relayed(part) ? f->asked_ns : 0;
     part->asked_epoch = part->leader_epoch;
     f->waiting = wait_ms > 0 ? (uint32_t)wait_ms : f->waiting;
     return f->call.positions.failed != 0;
@@ -337,6 +337,9 @@ static int records_take(struct fetcher *f, struct part *part, const struct fetch
     if (part->adding) {
         pace_pay(&f->svc->loops[f->loop], batches.len);
     }
+    if (part->adding && part->filling != FILLING_NONE) { /* then the request has not waited */
+        pace_link(part, f->id, f->asked_ns);
+    }
     rc = filling_replicate(part, batches, err);
     part->asked_ns = partition_hw(part->partition) < e->hw ? 0 : part->asked_ns;
     return rc;
@@ -383,7 +386,7 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     struct kvs_error err = {0};
     int rc = 0;
 
-    if (part == NULL || !is_follower(part) || strcmp(part->leader, f->id) != 0 ||
+    if (part == NULL || !is_follower(part) || strcmp(part_source(part), f->id) != 0 ||
         part->is_idle != f->call.is_idle ||
         (e->status != FETCH_NOT_LEADER && e->leader_epoch != part->leader_epoch)) {
         return;
@@ -391,12 +394,17 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     part->news_ns = kvs_mono_ns(f->svc->host);
     f->has_news = 1;
     part->asked_ns = e->status == FETCH_OK ? part->asked_ns : 0;
-    if (e->status == FETCH_OK || e->status == FETCH_DIVERGING || e->status == FETCH_TOO_OLD) {
+    if (part_is_relayed(part)
+            ? relay_answered(part, e)
+            : e->status == FETCH_OK || e->status == FETCH_DIVERGING || e->status == FETCH_TOO_OLD) {
         rc = fate_meet(f, part, e, batches, &err);
     } else {
         f->fruitless = 1;
     }
     f->fruitless |= rc != 0;
+    if (rc != 0) {
+        relay_end(part);
+    }
     if (rc != 0 && rc != part->logged_rc) {
         KVS_LOG(f->svc->host, KVS_LOG_WARN, "not_replicated",
                 "stream=%016" PRIx64 " error='%s' retrying=true", part->stream,
@@ -480,6 +488,13 @@ static void tell_refused(struct fetcher *f)
     }
 }
 
+static int end_relay(struct fetcher *f, struct part *part)
+{
+    (void)f;
+    relay_end(part);
+    return 0;
+}
+
 static void on_fetched(struct fetch_call *call)
 {
     struct fetcher *f = (struct fetcher *)call;
@@ -510,6 +525,7 @@ static void on_fetched(struct fetch_call *call)
         rc = f->is_knocking ? 0 : take_answer(f, call->reply);
     }
     if (rc != 0) {
+        (void)each_part(f, end_relay);
         back_off_more(f);
     } else if (!f->fruitless) {
         f->backoff_ms = 0;
@@ -551,10 +567,14 @@ static void want(struct loop *l, struct part *part)
 {
     struct fetcher *f;
 
-    if (part == NULL || part->closed || part->role != ROLE_FOLLOWER) {
+    if (part == NULL || part->closed) {
         return;
     }
-    f = fetcher_of(l, part->leader, part->is_idle);
+    relay_review(part);
+    if (part->role != ROLE_FOLLOWER) {
+        return;
+    }
+    f = fetcher_of(l, part_source(part), part->is_idle);
     f->wanted = 1;
     /* If out of memory, the partition is added with the next map. */
     kvs_buf_append(&f->parts, &part, sizeof(struct part *));
@@ -589,6 +609,7 @@ void follow_all(struct loop *l)
 {
     struct fetcher *f, *next;
 
+    l->has_ended_relay = 0;
     for (f = l->fetchers; f != NULL; f = f->next) {
         f->wanted = 0;
         kvs_buf_clear(&f->parts);
@@ -634,6 +655,9 @@ void follow_upkeep(struct loop *l)
     uint64_t now_ns = kvs_mono_ns(l->svc->host);
     uint32_t count = 0;
 
+    if (l->has_ended_relay && !l->ending) {
+        follow_all(l);
+    }
     for (struct fetcher *f = l->fetchers; f != NULL; f = f->next) {
         int is_sent = f->busy && atomic_load_explicit(&f->call.is_sent, memory_order_relaxed);
 

@@ -5,10 +5,14 @@
  *
  * After each read, the next one has to wait as long as its bytes take at the configured rate.
  * Delays below a millisecond add up until they are long enough, so the average is correct. A single
- * read is never split. A change of the rate ends the wait. */
+ * read is never split. A change of the rate ends the wait.
+ *
+ * A link to a far zone may be much narrower than that rate. So after each read from there, copies
+ * also pause for as long as it has taken beyond a round trip, and leave half of the link to writes. */
 #include "replica/replica.h"
 
 #define WAIT_NS_MAX 60000000000u /* wait at most a minute, however low the rate */
+#define LINK_NS_MAX 5000000000u
 
 void pace_pay(struct loop *l, uint64_t bytes)
 {
@@ -43,9 +47,40 @@ static uint64_t rate_wait_ms(const struct loop *l)
     return (until - now) / 1000000u;
 }
 
+void pace_link(struct part *part, const char *id, uint64_t asked_ns)
+{
+    struct storage *s = part->svc;
+    uint64_t trip_ns = node_trip_us(s, s->loops[part->loop].map, id) * 1000u;
+    uint64_t now = kvs_mono_ns(s->host), busy_ns = now - asked_ns;
+
+    if (trip_ns >= TRIP_FAR_US * UINT64_C(1000) && busy_ns > trip_ns) {
+        atomic_store_explicit(&s->link_free_ns,
+                              now + timing_at_most(busy_ns - trip_ns, LINK_NS_MAX),
+                              memory_order_relaxed);
+    }
+}
+
+int pace_is_far(const struct part *part)
+{
+    const struct map *m = part->svc->loops[part->loop].map;
+
+    return m != NULL && node_trip_us(part->svc, m, part_source(part)) >= TRIP_FAR_US;
+}
+
+static uint64_t link_wait_ms(const struct part *part)
+{
+    uint64_t until = atomic_load_explicit(&part->svc->link_free_ns, memory_order_relaxed);
+    uint64_t now = kvs_mono_ns(part->svc->host);
+
+    return until > now && pace_is_far(part) ? (until - now) / 1000000u : 0;
+}
+
 uint64_t pace_wait_ms(struct part *part)
 {
     uint64_t ms = part->adding ? rate_wait_ms(&part->svc->loops[part->loop]) : 0;
 
+    if (part->health == HEALTH_COPYING || (part->adding && part->filling != FILLING_NONE)) {
+        ms = timing_at_least(ms, link_wait_ms(part));
+    }
     return ms > 0 || part->filling == FILLING_NONE ? ms : filling_pause_ms(part);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * The leader's side of a rebuild: answers replica.snapshot; see pages.h. */
+ * The side of a rebuild that has the data: answers replica.snapshot; see pages.h. That is the leader,
+ * or a follower near a new replica (relay.c). */
 #include "replica/pages.h"
 
 #include "answer.h"
@@ -72,7 +73,9 @@ static int content_for_replica(const struct page *pg, struct part *part, struct 
     } else {
         rc = content_export(pg, part->partition, c);
     }
-    if (rc == 0) {
+    if (rc == 0 && part->lead == NULL) {
+        relay_hold(part, pg->after.len == 0 ? c->offset : UINT64_MAX);
+    } else if (rc == 0) {
         lead_hold(part, pg->id, pg->node_epoch, pg->after.len == 0 ? c->offset : UINT64_MAX);
     }
     return rc;
@@ -118,13 +121,20 @@ static int content_for_child(const struct page *pg, struct part *part, struct co
     return rc;
 }
 
+/* A position is valid only for the partition that has given the first page. */
+static int may_relay(const struct page *pg, const struct part *part)
+{
+    return relay_may_serve(part, pg->leader_epoch) &&
+           (pg->after.len == 0 || relay_held(part, kvs_mono_ns(pg->svc->host)) != UINT64_MAX);
+}
+
 static int page_answer(const struct page *pg, struct part *part, struct kvs_buf *out)
 {
     static const char NOT_LEADER[ANSWER_SIZE] = {PAGE_VERSION};
     int is_child = (pg->asked & ASK_CHILD) != 0, rc;
     struct content c = {0};
 
-    if (part == NULL || (part->lead == NULL && !is_child) ||
+    if (part == NULL || (part->lead == NULL && !is_child && !may_relay(pg, part)) ||
         part->leader_epoch != pg->leader_epoch) {
         kvs_buf_append(out, NOT_LEADER, sizeof NOT_LEADER);
         return 0;
@@ -194,7 +204,8 @@ static void page_arrives(struct kvs_task *task)
 
     pg->probe = (struct log_probe){.oldest = UINT64_MAX, .done = on_probed};
     if (pg->after.len > 0 || (pg->asked & (ASK_NO_HISTORY | ASK_FIT)) != 0 || part == NULL ||
-        ((pg->asked & ASK_CHILD) == 0 && !lead_gives_history(part, pg->id))) {
+        ((pg->asked & ASK_CHILD) == 0 && !may_relay(pg, part) &&
+         !lead_gives_history(part, pg->id))) {
         page_make(pg);
     } else {
         log_probe(pg->svc, part_table(part), part->number, &pg->probe);

@@ -110,6 +110,16 @@ struct yield {
     char id[NODE_ID_SIZE];
 };
 
+/* R12: a new replica may get its copy from a nearby follower (relay.c). */
+struct relay {
+    char id[NODE_ID_SIZE]; /* of that follower; "": it asks its leader */
+    uint32_t is_chosen;    /* it has looked for one, which it does only once */
+    uint32_t is_over, misses;
+    /* On that follower: its journal is kept from this offset on; when it was last asked, or 0. */
+    uint64_t held, asked_ns;
+    uint32_t renewed; /* as in its struct part when the copy began */
+};
+
 /* The replica of a partition on this server. Only the loop of the partition may access it. */
 struct part {
     struct partition *partition;
@@ -156,6 +166,7 @@ struct part {
     uint64_t backlog_bytes; /* its memory when FILLING_BACKLOG began */
     struct fit fit;
     struct yield yield;
+    struct relay relay;
     /* Leader epoch in which it could not lead, because it is incomplete; logged once. */
     uint32_t refused_epoch;
     uint32_t adding; /* a new replica being filled, at a limited rate (R12) */
@@ -428,6 +439,32 @@ void follow_wake(const struct part *part);
 void follow_upkeep(struct loop *l);
 void follow_end(struct loop *l);
 
+/* ---- relay.c --------------------------------------------------------------------------------- */
+
+static inline int part_is_relayed(const struct part *part)
+{
+    return part->relay.id[0] != '\0';
+}
+
+/* The id of the server from which this replica gets its pages and records. */
+static inline const char *part_source(const struct part *part)
+{
+    return part_is_relayed(part) ? part->relay.id : part->leader;
+}
+
+/* Called by follow_all, and only there does part_source change. */
+void relay_review(struct part *part);
+/* Lets a replica turn to its leader with the next upkeep. */
+void relay_end(struct part *part);
+/* Called with an answer of the follower. Returns whether it counts like one of the leader. */
+int relay_answered(struct part *part, const struct fetch_entry *e);
+/* On a follower: whether it may answer a new replica that follows in this epoch. `part` may be
+ * NULL. */
+int relay_may_serve(const struct part *part, uint32_t leader_epoch);
+/* It keeps its journal from this offset on; UINT64_MAX: from the same as before. */
+void relay_hold(struct part *part, uint64_t offset);
+uint64_t relay_held(const struct part *part, uint64_t now_ns); /* UINT64_MAX: it keeps nothing */
+
 /* ---- waits.c --------------------------------------------------------------------------------- */
 
 /* What the partitions that a loop leads wait for; see struct sums. */
@@ -463,6 +500,10 @@ uint64_t filling_pause_ms(struct part *part);
 
 /* Records that this many bytes were read for new replicas. */
 void pace_pay(struct loop *l, uint64_t bytes);
+/* Records that a copy has used the link to this server since then. */
+void pace_link(struct part *part, const char *id, uint64_t asked_ns);
+/* Whether this replica gets its copy from a far zone. */
+int pace_is_far(const struct part *part);
 /* How long this replica has to wait before it reads more: for the rate limit, or for memory. */
 uint64_t pace_wait_ms(struct part *part);
 

@@ -4,7 +4,8 @@
  *
  * The time from a response to the next fetch is what a write costs at that follower, whatever the
  * cause: network, processor or disk. It can also be measured outside the ISR, and without writes.
- * A follower is compared only with the others of the same partition, which get the same records. */
+ * A follower is compared only with the others of the same partition, which get the same records,
+ * and with the round trip to its zone: distance is no fault. */
 #include "replica/replica.h"
 
 /* A follower is slow when its slow times outweigh the others by this much, until they no longer
@@ -26,6 +27,18 @@ static uint64_t fastest_us(const struct leader *lead, const struct replica *exce
     return us;
 }
 
+static int was_slow(const struct part *part, const struct replica *r, uint64_t usual_us)
+{
+    const struct map *m = part->svc->loops[part->loop].map;
+
+    if (!timing_is_slow(m->settings.timing, r->wait_us, usual_us, (int)r->is_left_out)) {
+        return 0;
+    }
+    return timing_is_slow(m->settings.timing, r->wait_us,
+                          timing_distance_us(node_trip_us(part->svc, m, r->id)),
+                          (int)r->is_left_out);
+}
+
 static void judge(const struct part *part, struct replica *r)
 {
     const struct storage *s = part->svc;
@@ -36,8 +49,7 @@ static void judge(const struct part *part, struct replica *r)
     r->wait_us = (now_ns - r->fetched_ns) / 1000 + 1;
     r->waited_ns = now_ns;
     if (usual_us != 0 && (r->in_isr || r->is_left_out) &&
-        timing_is_slow(s->loops[part->loop].map->settings.timing, r->wait_us,
-                       timing_at_least(usual_us, own_us), (int)r->is_left_out)) {
+        was_slow(part, r, timing_at_least(usual_us, own_us))) {
         r->slow_ns = timing_at_most(r->slow_ns + span_ns, SLOW_NS);
     } else {
         r->slow_ns -= timing_at_most(span_ns, r->slow_ns);
