@@ -28,6 +28,7 @@
 /* Zones are far apart from this round trip on. Beyond the second one, a link counts as slow. */
 #define TRIP_FAR_US     40000u
 #define TRIP_LONGEST_US 400000u
+#define TRIP_PIPED_US   10000u /* R27: from here on, a follower has several requests under way */
 
 struct timing {
     uint64_t heartbeat_ms, lease_ms, session_ms;

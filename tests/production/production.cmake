@@ -6,7 +6,7 @@ if(TARGET consensus-raft AND TARGET service-backup AND TARGET service-dashboard 
   if(NOT KVS_COVERAGE AND NOT KVS_PROFILE) # the template links libkvs-support.a without their flags
     kvs_pytest(two_loops test_features.py ALONE TIMEOUT 600 ARGS --exitfirst)
     set_property(TEST production_two_loops APPEND PROPERTY ENVIRONMENT KVS_LOOPS=2)
-    foreach(part features dashboard cluster_page disks_page region by_hand)
+    foreach(part features dashboard cluster_page disks_page region three_regions by_hand)
       kvs_pytest(${part} test_${part}.py ALONE LABELS long TIMEOUT 1800)
     endforeach()
   endif()

@@ -135,9 +135,8 @@ struct loop {
     uint64_t node_epoch; /* node epoch of this server when this loop last assigned roles */
     /* R14: leases that were granted under former settings may last until then. */
     uint64_t former_leases_ns;
-    uint32_t has_ended_relay; /* see relay_end */
-    uint32_t has_joined;      /* it has used a map that contains a registration of this process */
-    uint32_t has_repaired; /* a part has got its role without a new map, and may need a fetcher */
+    uint32_t has_joined;     /* it has used a map that contains a registration of this process */
+    uint32_t needs_fetchers; /* a part has got a role or a source without a new map */
     /* Runs at the end of a round if the log or the role of a partition has changed (roles.c). */
     struct kvs_task progress;
     uint32_t progress_armed, ending;
@@ -160,8 +159,9 @@ struct loop {
     struct kvs_timer *hw_timer; /* runs while followers wait for a newer high watermark */
     /* Whether a partition in a waiting FETCH_IDLE has made progress; or got a high watermark. */
     uint32_t has_idle_news, has_idle_hw;
-    struct fetcher *fetchers; /* for each server that leads partitions of this loop */
-    struct channel *channels; /* only on loop 0 (channel.h) */
+    struct fetcher *fetchers;   /* for each server that leads partitions of this loop */
+    struct pipeline *pipelines; /* for those of them that are far away (lanes.c) */
+    struct channel *channels;   /* only on loop 0 (channel.h) */
     LIST_HEAD(message_list, message) messages; /* steps of transactions that are under way */
     LIST_HEAD(, delivery) deliveries;          /* of decisions (api/transactions/) */
     /* T18: transactions that wait for precedence, and since when the first does; 0 if none. */

@@ -3,6 +3,7 @@
  * Three zones that are far apart; see cluster.h. After the troubles:
  *
  *   - the leaders are in their zone, none of them changes, and the status is healthy;
+ *   - most puts take one round trip, also if they follow each other closely;
  *   - while each zone in turn is silent, writes pause for at most PAUSE_MS; then the leaders return;
  *   - while two zones do not reach each other, writes go on, and the leaders soon stop changing;
  *   - a new replica gets its copy from a follower in its zone. */
@@ -11,23 +12,24 @@
 #include "cluster.h"
 #include "machine/state.h"
 
-#define TABLE      "regional"
-#define KEYS       8u
-#define PROBE_MS   250u
-#define PAUSE_MS   5000u
-#define CALM_MS    8000u
-#define SETTLE_MS  30000u
-#define RETURN_MS  300000u
-#define FILL_COUNT 40u
-#define FILL_BYTES 4000u
-#define NO_ZONE    ZONE_COUNT
+#define TABLE       "regional"
+#define KEYS        8u
+#define PROBE_MS    250u
+#define PAUSE_MS    5000u
+#define CALM_MS     8000u
+#define SETTLE_MS   30000u
+#define RETURN_MS   300000u
+#define FILL_COUNT  40u
+#define FILL_BYTES  4000u
+#define TIMED_COUNT 200u
+#define NO_ZONE     ZONE_COUNT
 
 const char *const ZONES[ZONE_COUNT] = {"east", "north", "west"};
 
 struct regions {
     struct world *world;
     uint32_t home; /* the zone of the leaders */
-    uint32_t waiting;
+    uint32_t waiting, quick;
     json_t *reply;
     struct written {
         struct world *world;
@@ -151,6 +153,44 @@ static void write_for(struct regions *r, uint32_t zone, uint64_t ms, uint64_t pa
                      k);
         }
         world_run(w, PROBE_MS);
+    }
+}
+
+struct timed {
+    struct regions *regions;
+    uint64_t due;
+};
+
+static void on_timed(struct exchange *x, int rc)
+{
+    const struct timed *t = x->arg;
+
+    t->regions->quick += rc == 0 && x->status < 300 && x->world->now <= t->due;
+}
+
+/* With one request at a time, half of them would take more than one and a half round trips. Jitter
+ * adds a fifth, and some messages take much longer. */
+static void judge_pace(struct regions *r)
+{
+    struct world *w = r->world;
+    uint64_t trip_ms = 0;
+
+    for (uint32_t zone = 0; zone < ZONE_COUNT; zone++) {
+        trip_ms =
+            w->wire.trip_ms[r->home][zone] > trip_ms ? w->wire.trip_ms[r->home][zone] : trip_ms;
+    }
+    for (uint32_t i = 0; i < TIMED_COUNT; i++) {
+        struct timed *t = world_alloc(sizeof *t);
+
+        *t = (struct timed){r, w->now + (trip_ms * 3 / 2 + 10) * MS};
+        wire_ask(w, storage_in(w, r->home), "items.put", r->keys[i % KEYS].params, "1",
+                 "text/plain", on_timed, t);
+        world_run(w, 1 + world_random(w, 40));
+    }
+    world_run(w, CALM_MS / 4);
+    world_tell(w, "regions: %u puts are quick at %u ms", r->quick, (unsigned)trip_ms);
+    if (trip_ms >= 100 && r->quick < TIMED_COUNT / 2) {
+        world_fail(w, "regions: only %u of %u puts take one round trip", r->quick, TIMED_COUNT);
     }
 }
 
@@ -326,6 +366,7 @@ void regions_judge(struct world *w)
     wait_home(r);
     stay_calm(r, r->home);
     judge_status(r);
+    judge_pace(r);
     judge_copy(r);
     for (uint32_t i = 0; i < ZONE_COUNT; i++) {
         uint32_t zone = (first + i) % ZONE_COUNT;

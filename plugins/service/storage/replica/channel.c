@@ -171,6 +171,7 @@ static int may_join(const struct flight *f, const struct fetch_call *c)
            ((f->loops >> c->loop & 1) == 0 && f->size > 0 && c->positions.len > 0 &&
             f->size + c->positions.len <= (size_t)FETCH_COUNT_MAX * FETCH_POSITION_SIZE &&
             c->node_epoch == other->node_epoch && c->shrink == other->shrink &&
+            ((c->wishes ^ other->wishes) & FETCH_PIPED) == 0 &&
             strcmp(c->endpoint, other->endpoint) == 0);
 }
 
@@ -183,6 +184,7 @@ static void body_write(const struct storage *s, struct flight *f, uint32_t wait_
     char head[FETCH_HEAD_SIZE];
     struct kvs_writer w = kvs_write_begin(head, sizeof head);
 
+    bytes /= (f->wishes & FETCH_LANE) != 0 ? LANE_COUNT + 1 : 1;
     kvs_write_u8(&w, FETCH_VERSION);
     kvs_write_u8(&w, (uint8_t)cluster_len);
     kvs_write_u8(&w, (uint8_t)id_len);

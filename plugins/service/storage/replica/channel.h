@@ -18,9 +18,10 @@ struct fetch_call {
     /* Set by the caller, and unchanged until `done` is called on its loop. */
     struct storage *svc;
     void (*done)(struct fetch_call *call);
-    uint64_t leader;  /* its node_mark; inverted with is_idle, which is a channel of its own */
+    /* Its node_mark. Idle partitions and each lane change it, and so have channels of their own. */
+    uint64_t leader;
     uint32_t is_idle; /* see FETCH_IDLE */
-    uint32_t wishes;  /* FETCH_EAGER, FETCH_BORROWS */
+    uint32_t wishes;  /* FETCH_EAGER, FETCH_BORROWS, and the bits of R27 */
     char endpoint[128];
     struct kvs_buf positions; /* without any, the call travels alone */
     uint64_t node_epoch;

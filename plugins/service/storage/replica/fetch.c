@@ -16,6 +16,10 @@
  * If a position has a newer leader epoch than this server knows, the request waits, too: the
  * follower already has a newer map, which will arrive here soon.
  *
+ * R27: a piped request takes nothing before its last visit. It looks again whenever it is woken,
+ * because another request of its follower may have taken the records, and it may have to wait for its
+ * turn (pipe.c).
+ *
  * There are no buffers for individual followers: the partition keeps its recent batches in memory
  * for all of them, and older ones are read from the journal.
  *
@@ -23,9 +27,9 @@
  * behind. A position gets complete batches, so at least one, however large. When the response is
  * full, the remaining positions get nothing. A different position comes first each time, so all of
  * them progress. */
+#include "replica/fetch.h"
+
 #include "answer.h"
-#include "replica/replica.h"
-#include "replica/wire.h"
 
 /* How long a response waits if it would contain nothing but newer high watermarks, unless the
  * follower is eager. */
@@ -36,42 +40,6 @@
 #define EACH_MIN (64u << 10)
 
 static const struct kvs_mem_tag fetch_memory = {"storage.fetches"};
-
-/* The positions of a request that belong to one loop of this server. */
-struct fetch_share {
-    struct kvs_task visit, woken;
-    struct fetch_share *next; /* next one in loop.fetches */
-    struct fetch *fetch;
-    struct kvs_buf out; /* the entries of the response */
-    uint32_t loop, first, count, entries;
-    /* The members up to `given` are used only by the loop of this share. listed: the share is in
-     * loop.fetches; final: the loop checks its positions for the last time. */
-    uint32_t listed, final;
-    uint32_t reads; /* reads of the journal in progress */
-    uint32_t ahead; /* a position with a newer leader epoch was skipped */
-    uint32_t each;  /* maximum number of bytes for each position */
-    uint64_t given; /* bytes given so far, including reads in progress */
-    uint32_t waits; /* used by the request's loop: visit this share next time */
-    uint32_t hw_news;
-    uint64_t lent_until_ns; /* R26: for all its positions, at the last visit */
-};
-
-struct fetch {
-    struct storage *svc;
-    struct kvs_request *req;
-    char id[NODE_ID_SIZE];
-    uint64_t node_epoch;
-    uint64_t arrived_ns;
-    uint32_t max_bytes, wait_ms, count, is_full, is_idle, is_eager, borrows;
-    int shrink;                 /* of the follower; see account_shrink */
-    uint32_t share_bytes;       /* part of max_bytes for each loop */
-    uint32_t phase, woken;      /* used by the request's loop */
-    struct fetch_position *at;  /* [count], grouped by loop */
-    struct fetch_share *shares; /* [loop_count] */
-    struct kvs_wait wait;
-    struct kvs_task done;
-    _Atomic uint32_t left;
-};
 
 enum fetch_phase { PHASE_LOOK = 0, PHASE_LAST = 1 };
 
@@ -85,26 +53,6 @@ struct read {
 static void share_done(struct fetch_share *sh);
 
 /* ---- one position, on its loop --------------------------------------------------------------- */
-
-static void put_entry(struct fetch_share *sh, struct fetch_entry *e, size_t at)
-{
-    if (!sh->out.failed) {
-        e->size = (uint32_t)(sh->out.len - at - FETCH_ENTRY_SIZE);
-        fetch_entry_put(sh->out.ptr + at, e);
-        sh->entries++;
-    }
-}
-
-/* Reserves space for the header of an entry and returns its position. */
-static size_t entry_room(struct fetch_share *sh)
-{
-    size_t at = sh->out.len;
-
-    if (kvs_buf_reserve(&sh->out, FETCH_ENTRY_SIZE) != NULL) {
-        sh->out.len += FETCH_ENTRY_SIZE;
-    }
-    return at;
-}
 
 static void on_read(struct kvs_journal_read *jr, int rc)
 {
@@ -151,34 +99,6 @@ static int read_begin(struct fetch_share *sh, const struct part *part, uint64_t 
     sh->reads++;
     sh->given += sh->each;
     return 0;
-}
-
-/* R10: whether the follower's log diverges from the log of this partition. */
-static int diverges(const struct partition *p, const struct fetch_position *at,
-                    struct fetch_entry *e)
-{
-    if (at->offset == 0) {
-        return 0;
-    }
-    partition_epoch_end(p, at->last_epoch, &e->epoch, &e->end);
-    return e->epoch != at->last_epoch || e->end < at->offset;
-}
-
-static struct part *part_of(const struct fetch_share *sh, const struct fetch_position *at)
-{
-    return part_find(&sh->fetch->svc->loops[sh->loop], (uint32_t)(at->stream >> 32),
-                     (uint32_t)at->stream);
-}
-
-static int is_ahead(const struct part *part, const struct fetch_position *at)
-{
-    return part != NULL && !part->closed && at->leader_epoch > part->leader_epoch;
-}
-
-static int leads_at(const struct part *part, const struct fetch_position *at)
-{
-    return part != NULL && !part->closed && part->lead != NULL &&
-           part->leader_epoch == at->leader_epoch;
 }
 
 static void put_not_leader(struct fetch_share *sh, const struct fetch_position *at)
@@ -287,7 +207,7 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
         KVS_DASSERT(part->svc->host, "R10",
                     at->offset == 0 ||
                         partition_epoch_at(part->partition, at->offset - 1) <= at->last_epoch);
-        lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset, sh->fetch->is_full);
+        lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset, sh->fetch->flags);
     }
     if (e.status == FETCH_OK && lent_until_ns != 0) {
         sh->lent_until_ns = timing_at_most(lent_until_ns, lead_lend(part, sh->fetch->id));
@@ -406,8 +326,14 @@ static void share_look(struct fetch_share *sh)
     /* Count one more while this function runs, so that a read that completes immediately does not
      * end the visit. */
     sh->reads = 1;
+    sh->is_due = l->ending;
+    sh->turn_ns = 0;
     for (uint32_t i = 0; i < sh->count; i++) {
-        visit_one(sh, &sh->fetch->at[sh->first + (first + i) % sh->count]);
+        const struct fetch_position *at = &sh->fetch->at[sh->first + (first + i) % sh->count];
+
+        if (!sh->fetch->is_piped || !pipe_visit(sh, at)) {
+            visit_one(sh, at);
+        }
     }
     if (!sh->final && (sh->ahead || sh->hw_news) && (sh->entries > 0 || sh->reads > 1)) {
         say_skipped(sh);
@@ -431,7 +357,9 @@ static void on_visit(struct kvs_task *task)
 static void wake(struct loop *l, struct fetch_share *sh)
 {
     unlist(l, sh);
-    run_there(sh->fetch->svc, sh->fetch->req->loop, &sh->woken, home_woken);
+    if (!atomic_exchange(&sh->is_waking, 1)) {
+        run_there(sh->fetch->svc, sh->fetch->req->loop, &sh->woken, home_woken);
+    }
 }
 
 static int has_newer_hw(const struct fetch_share *sh)
@@ -459,7 +387,8 @@ void fetch_progress(struct loop *l)
         if (sh->fetch->is_idle && !has_idle_news) {
             continue;
         }
-        if (news(sh, 1) > 0 || (sh->fetch->is_eager && has_newer_hw(sh))) {
+        if ((sh->fetch->is_piped ? pipe_has_news(sh) : news(sh, 1) > 0) ||
+            (sh->fetch->is_eager && has_newer_hw(sh))) {
             wake(l, sh);
         }
     }
@@ -475,7 +404,7 @@ static void tell_hw(void *arg)
     l->hw_timer = NULL; /* a timer that has fired is freed by the host */
     for (; sh != NULL; sh = next) {
         next = sh->next;
-        if ((!sh->fetch->is_idle || has_idle_hw) && has_newer_hw(sh)) {
+        if ((!sh->fetch->is_idle || has_idle_hw) && !sh->fetch->is_lane && has_newer_hw(sh)) {
             wake(l, sh);
         }
     }
@@ -592,8 +521,10 @@ static void visit_last(struct fetch *f)
  * (run_last). */
 static void home_woken(struct kvs_task *task)
 {
-    struct fetch *f = KVS_CONTAINER_OF(task, struct fetch_share, woken)->fetch;
+    struct fetch_share *sh = KVS_CONTAINER_OF(task, struct fetch_share, woken);
+    struct fetch *f = sh->fetch;
 
+    atomic_store(&sh->is_waking, 0);
     f->woken = 1;
     kvs_wake(f->svc->host, &f->wait);
 }
@@ -604,6 +535,46 @@ static void on_resume(struct kvs_wait *w, uint32_t why)
     visit_last(KVS_CONTAINER_OF(w, struct fetch, wait));
 }
 
+static void on_piped_resume(struct kvs_wait *w, uint32_t why)
+{
+    struct fetch *f = KVS_CONTAINER_OF(w, struct fetch, wait);
+
+    if ((why == KVS_WAKE_READY || why == KVS_WAKE_TIME) &&
+        kvs_mono_ns(f->svc->host) < f->until_ns) {
+        f->woken = 0;
+        visit(f);
+    } else {
+        visit_last(f);
+    }
+}
+
+static void piped_visited(struct fetch *f)
+{
+    const struct kvs_host *host = f->svc->host;
+    uint64_t now_ns = kvs_mono_ns(host), next_ns = f->woken ? now_ns : UINT64_MAX;
+    uint32_t is_due = 0;
+
+    f->has_looked = 1;
+    for (struct fetch_share *sh = f->shares; sh < f->shares + host->loop_count; sh++) {
+        sh->waits = sh->count > 0;
+        is_due |= sh->is_due;
+        if (sh->turn_ns != 0) {
+            next_ns = timing_at_most(next_ns, sh->turn_ns);
+        }
+        if (sh->hw_news) {
+            f->until_ns = timing_at_most(f->until_ns,
+                                         now_ns + (f->is_eager ? 0 : NEWS_MS * UINT64_C(1000000)));
+        }
+    }
+    if (is_due || now_ns >= f->until_ns) {
+        visit_last(f);
+        return;
+    }
+    next_ns = timing_at_least(timing_at_most(next_ns, f->until_ns), now_ns);
+    f->wait = (struct kvs_wait){.resume = on_piped_resume, .flags = KVS_WAIT_THROUGH_DRAIN};
+    kvs_suspend(host, f->req, &f->wait, (next_ns - now_ns) / 1000000u + 1);
+}
+
 static void home_visited(struct kvs_task *task)
 {
     struct fetch *f = KVS_CONTAINER_OF(task, struct fetch, done);
@@ -612,6 +583,10 @@ static void home_visited(struct kvs_task *task)
 
     if (f->phase == PHASE_LAST) {
         answer(f);
+        return;
+    }
+    if (f->is_piped) {
+        piped_visited(f);
         return;
     }
     for (uint32_t i = 0; i < host->loop_count; i++) {
@@ -675,7 +650,9 @@ static int read_head(struct fetch *f, struct kvs_reader *in)
     f->count = kvs_read_u32(in);
     f->node_epoch = kvs_read_u64(in);
     f->max_bytes = kvs_read_u32(in);
-    f->is_full = f->max_bytes & FETCH_DISK_FULL;
+    f->flags = f->max_bytes & FETCH_FLAGS;
+    f->is_piped = (f->max_bytes & FETCH_PIPED) != 0;
+    f->is_lane = f->is_piped && (f->max_bytes & FETCH_LANE) != 0;
     f->is_idle = (f->max_bytes & FETCH_IDLE) != 0;
     f->is_eager = (f->max_bytes & FETCH_EAGER) != 0;
     f->borrows = (f->max_bytes & FETCH_BORROWS) != 0;
@@ -762,6 +739,10 @@ void replica_fetch(void *self, struct kvs_request *req)
         kvs_no_memory(req);
         kvs_complete(s->host, req);
         return;
+    }
+    if (f->is_piped) {
+        f->until_ns = f->arrived_ns + f->wait_ms * UINT64_C(1000000);
+        f->trip_ns = node_trip_us(s, loop_here(s)->map, f->id) * 1000u;
     }
     visit(f);
 }

@@ -40,6 +40,7 @@ struct fetcher {
     struct kvs_timer *backoff;
     uint64_t durable_seen; /* sum of the durable offsets of its partitions at the last request */
     uint64_t asked_ns;     /* time of the last request */
+    size_t got_bytes;      /* of the batches in the last response */
     uint32_t loop, busy, wanted, fruitless;
     uint32_t refused;    /* status of a refusal that was logged; 0: the last request succeeded */
     uint32_t backoff_ms; /* current delay between attempts; 0 after a success */
@@ -79,7 +80,7 @@ static int is_cut(const struct fetcher *f)
 
 /* ---- partitions ------------------------------------------------------------------------------ */
 
-static int is_follower(const struct part *part)
+int part_follows(const struct part *part)
 {
     return !part->closed && part->health == HEALTH_SOUND && part->role == ROLE_FOLLOWER &&
            partition_role(part->partition) == PARTITION_FOLLOWER;
@@ -91,7 +92,7 @@ static int each_part(struct fetcher *f, int (*fn)(struct fetcher *f, struct part
     struct part *const *parts = (struct part *const *)(const void *)f->parts.ptr;
 
     for (size_t i = 0; i < f->parts.len / sizeof *parts; i++) {
-        if (is_follower(parts[i]) && fn(f, parts[i]) != 0) {
+        if (part_follows(parts[i]) && fn(f, parts[i]) != 0) {
             return 1;
         }
     }
@@ -102,7 +103,7 @@ static int each_part(struct fetcher *f, int (*fn)(struct fetcher *f, struct part
 static int has_settled(const struct fetcher *f, const struct part *part, uint64_t now_ns)
 {
     return now_ns - part->news_ns > 2 * timing_fetch_wait_ms(timing_of(f)) * 1000000u &&
-           now_ns >= part->wish_end_ns && is_follower(part) && !part->stale && !part->adding &&
+           now_ns >= part->wish_end_ns && part_follows(part) && !part->stale && !part->adding &&
            !partition_busy(part->partition);
 }
 
@@ -182,15 +183,20 @@ static int is_busy(struct fetcher *f, struct part *part)
     return partition_busy(part->partition);
 }
 
+struct fetch_position part_position(const struct part *part)
+{
+    return (struct fetch_position){.stream = part->stream,
+                                   .offset = partition_durable(part->partition),
+                                   .hw = partition_hw(part->partition),
+                                   .last_epoch = partition_last_epoch(part->partition),
+                                   .leader_epoch = part->leader_epoch};
+}
+
 static int put_position(struct fetcher *f, struct part *part)
 {
     uint64_t wait_ms = pace_wait_ms(part);
     char *at = wait_ms > 0 ? NULL : kvs_buf_reserve(&f->call.positions, FETCH_POSITION_SIZE);
-    struct fetch_position p = {.stream = part->stream,
-                               .offset = partition_durable(part->partition),
-                               .hw = partition_hw(part->partition),
-                               .last_epoch = partition_last_epoch(part->partition),
-                               .leader_epoch = part->leader_epoch};
+    struct fetch_position p = part_position(part);
 
     if (at != NULL) {
         fetch_position_put(at, &p);
@@ -304,13 +310,18 @@ static void ask(struct fetcher *f)
     wait_ms =
         (uint32_t)((f->call.wishes & FETCH_BORROWS) != 0 ? timing_loan_wait_ms(timing_of(f))
                                                          : timing_fetch_wait_ms(timing_of(f)));
+    if (!f->call.is_idle) {
+        f->call.wishes |= lanes_wishes(&f->svc->loops[f->loop], f->id);
+    }
     call(f, f->waiting > 0 && f->waiting < wait_ms ? f->waiting : wait_ms);
 }
 
 /* Sends the next request, unless one is in progress or the last response is not durable yet. */
 static void fetch_begin(struct fetcher *f)
 {
-    if (!f->busy && f->backoff == NULL && f->wanted && !f->svc->loops[f->loop].ending) {
+    struct loop *l = &f->svc->loops[f->loop];
+
+    if (!f->busy && f->backoff == NULL && f->wanted && !l->ending) {
         if (f->takes) {
             parts_take(f);
         }
@@ -322,6 +333,10 @@ static void fetch_begin(struct fetcher *f)
     if (!f->busy) {
         channel_pass(&f->call);
     }
+    if (l->pipelines != NULL && f->wanted && !f->call.is_idle && !f->has_failed && !is_cut(f)) {
+        lanes_send(l, f->id, f->call.endpoint, (struct part *const *)(const void *)f->parts.ptr,
+                   f->parts.len / sizeof(struct part *));
+    }
 }
 
 /* ---- answers --------------------------------------------------------------------------------- */
@@ -331,6 +346,8 @@ static int records_take(struct fetcher *f, struct part *part, const struct fetch
 {
     int rc;
 
+    f->got_bytes += batches.len;
+    batches = lanes_fit(part, batches);
     part->leader_hw = e->hw;
     part->heard_ns = f->asked_ns;
     f->fruitless |= batches.len > 0; /* until fetch_begin sees that the batches are durable */
@@ -386,7 +403,7 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     struct kvs_error err = {0};
     int rc = 0;
 
-    if (part == NULL || !is_follower(part) || strcmp(part_source(part), f->id) != 0 ||
+    if (part == NULL || !part_follows(part) || strcmp(part_source(part), f->id) != 0 ||
         part->is_idle != f->call.is_idle ||
         (e->status != FETCH_NOT_LEADER && e->leader_epoch != part->leader_epoch)) {
         return;
@@ -451,6 +468,9 @@ static int take_answer(struct fetcher *f, struct kvs_slice b)
         return KVS_EPEER;
     }
     (void)each_part(f, note_fresh);
+    if (f->got_bytes > 0 && f->svc->host->rack[0] != '\0') {
+        lanes_heard(&f->svc->loops[f->loop], f->id, f->got_bytes);
+    }
     return 0;
 }
 
@@ -498,13 +518,18 @@ static int end_relay(struct fetcher *f, struct part *part)
 static void on_fetched(struct fetch_call *call)
 {
     struct fetcher *f = (struct fetcher *)call;
+    struct loop *l = &f->svc->loops[f->loop];
     int rc = call->rc;
 
     f->busy = f->upkeeps = f->has_news = 0;
+    f->got_bytes = 0;
     f->has_failed = rc != 0 || call->status != 200;
     f->unanswered_ms = f->has_failed ? f->unanswered_ms : 0;
     f->unreachable += rc == KVS_EUNREACHABLE;
-    if (f->svc->loops[f->loop].ending || (!f->wanted && !is_cut(f))) {
+    if (!f->wanted && !f->has_failed && (call->wishes & FETCH_PIPED) != 0 && !l->ending) {
+        (void)lanes_take(l, call->reply); /* R27: no other request gets these records */
+    }
+    if (l->ending || (!f->wanted && !is_cut(f))) {
         fetcher_free(f);
         return;
     }
@@ -609,7 +634,6 @@ void follow_all(struct loop *l)
 {
     struct fetcher *f, *next;
 
-    l->has_ended_relay = 0;
     for (f = l->fetchers; f != NULL; f = f->next) {
         f->wanted = 0;
         kvs_buf_clear(&f->parts);
@@ -655,9 +679,7 @@ void follow_upkeep(struct loop *l)
     uint64_t now_ns = kvs_mono_ns(l->svc->host);
     uint32_t count = 0;
 
-    if (l->has_ended_relay && !l->ending) {
-        follow_all(l);
-    }
+    lanes_upkeep(l, now_ns);
     for (struct fetcher *f = l->fetchers; f != NULL; f = f->next) {
         int is_sent = f->busy && atomic_load_explicit(&f->call.is_sent, memory_order_relaxed);
 
@@ -690,6 +712,7 @@ void follow_end(struct loop *l)
 
     l->ending = 1;
     channel_end(l);
+    lanes_upkeep(l, 0);
     for (f = l->fetchers; f != NULL; f = next) {
         next = f->next;
         if (!f->busy) {

@@ -82,9 +82,10 @@ void relay_review(struct part *part)
 
 void relay_end(struct part *part)
 {
-    if (part_is_relayed(part)) {
+    if (part_is_relayed(part) && !part->closed) {
         part->relay.is_over = 1;
-        part->svc->loops[part->loop].has_ended_relay = 1;
+        part->svc->loops[part->loop].needs_fetchers = 1;
+        part_progress(part);
     }
 }
 

@@ -27,7 +27,7 @@ static void repair_end(struct part *part)
             part->number, partition_leo(part->partition),
             part_placement(part)->leader == l->map->me ? "this" : "another");
     roles_take(l, part_table(part), part);
-    l->has_repaired = 1;
+    l->needs_fetchers = 1;
     part_progress(part);
 }
 

@@ -16,8 +16,9 @@ struct replica {
     char id[NODE_ID_SIZE];
     /* Node epoch that its last fetch carried; 0: it has not fetched in this leader epoch (R4). */
     uint64_t node_epoch;
-    uint64_t match;      /* everything below this offset is durable on the replica */
-    uint64_t leo_seen;   /* end of the leader's log when the replica last fetched */
+    uint64_t match; /* everything below this offset is durable on the replica */
+    uint64_t leo_seen,
+        seen_ns;         /* an end of the leader's log that it has to reach, and when that was */
     uint64_t fetched_ns; /* time of its last fetch */
     uint64_t moved_ns;   /* time of its last fetch that acknowledged the previous response */
     /* Last time when it had all records; initially the time of the election. */
@@ -29,6 +30,12 @@ struct replica {
     /* R18 (waits.c): how long it last took to acknowledge a response, when that was, and by how
      * much its slow times outweigh the others. */
     uint64_t wait_us, waited_ns, slow_ns;
+    struct pipe {               /* R27 (pipe.c) */
+        uint64_t sent, sent_ns; /* the end of what is on its way, and when the last of it left */
+        uint64_t claimed;       /* a request is about to take the records below this offset */
+        uint64_t turn_ns;       /* when the responses so far are due at an even pace */
+        uint64_t again_ns;      /* when it last began again with what is not acknowledged */
+    } pipe;
     uint32_t is_slow, is_idle; /* is_idle: its last fetch had FETCH_IDLE */
     uint32_t in_isr, adding, removing;
     uint32_t is_full;     /* its last fetch had FETCH_DISK_FULL */
@@ -312,9 +319,11 @@ void lead_update(struct loop *l, struct part *part, const struct table *t);
 /* Advances the high watermark (R1). */
 void lead_advance(struct part *part);
 /* Called when a follower has fetched. This proves that it has everything below `offset` (R3,
- * R4). */
+ * R4). `flags` are those of its request. */
 void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset,
-                  uint32_t is_full);
+                  uint32_t flags);
+/* The follower with this id if it is in the ISR and has fetched with this node epoch; or NULL. */
+struct replica *lead_in_sync(const struct part *part, const char *id, uint64_t node_epoch);
 /* Called when a follower that has the records below `offset` is short of memory; see
  * account_shrink. */
 void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent);
@@ -427,6 +436,8 @@ void fetch_end(struct loop *l);
 
 /* ---- follow.c -------------------------------------------------------------------------------- */
 
+int part_follows(const struct part *part); /* whether it takes the records of a leader now */
+struct fetch_position part_position(const struct part *part);
 /* Applies a new map: makes sure that there is a fetcher for each leader that partitions of this
  * loop follow. */
 void follow_all(struct loop *l);
@@ -438,6 +449,23 @@ void follow_wake(const struct part *part);
 /* R18: notes which leaders do not answer, and goes on asking those that no longer lead. */
 void follow_upkeep(struct loop *l);
 void follow_end(struct loop *l);
+
+/* ---- lanes.c: R27 on the follower ------------------------------------------------------------ */
+
+#define LANE_COUNT 7u
+
+/* Called when the fetcher of this leader has got records. If it is far away, that opens lanes. */
+void lanes_heard(struct loop *l, const char *id, size_t bytes);
+/* The bits that the next request of the fetcher needs. */
+uint32_t lanes_wishes(struct loop *l, const char *id);
+/* Sends a request for these partitions on each lane that is free, unless one of them is busy. */
+void lanes_send(struct loop *l, const char *id, const char *endpoint, struct part *const *parts,
+                size_t count);
+/* Returns those of the batches of its leader that continue the log of this partition. */
+struct kvs_slice lanes_fit(struct part *part, struct kvs_slice batches);
+/* Takes only the records of a response. Returns 0 if it is malformed, or they cannot be stored. */
+int lanes_take(struct loop *l, struct kvs_slice reply);
+void lanes_upkeep(struct loop *l, uint64_t now_ns); /* also called once when the loop ends */
 
 /* ---- relay.c --------------------------------------------------------------------------------- */
 
@@ -454,7 +482,7 @@ static inline const char *part_source(const struct part *part)
 
 /* Called by follow_all, and only there does part_source change. */
 void relay_review(struct part *part);
-/* Lets a replica turn to its leader with the next upkeep. */
+/* Lets a replica turn to its leader at the end of this round. */
 void relay_end(struct part *part);
 /* Called with an answer of the follower. Returns whether it counts like one of the leader. */
 int relay_answered(struct part *part, const struct fetch_entry *e);

@@ -42,7 +42,13 @@
 #define FETCH_EAGER 4u
 /* R26: it asks for a loan, which holds for all positions, and counts from when it has asked. */
 #define FETCH_BORROWS 8u
-#define FETCH_FLAGS   0xfu
+/* R27: other requests of the follower are under way, so it wants only records that none has got. */
+#define FETCH_PIPED 0x10u
+/* With that bit: it is a further lane, which asks for nothing but such records. */
+#define FETCH_LANE 0x20u
+/* Likewise: the follower has missed a response, and wants all that it has not acknowledged. */
+#define FETCH_AGAIN 0x40u
+#define FETCH_FLAGS 0x7fu
 
 enum fetch_status {
     FETCH_OK = 0,
@@ -118,6 +124,17 @@ static inline void fetch_entry_get(struct kvs_reader *in, struct fetch_entry *e)
     e->epoch = kvs_read_u32(in);
     e->size = kvs_read_u32(in);
     e->end = kvs_read_u64(in);
+}
+
+/* The offset of the first record of a batch, and the offset after its last one. */
+static inline uint64_t fetch_batch_begin(const char *header)
+{
+    return kvs_get_u64(header + 32);
+}
+
+static inline uint64_t fetch_batch_end(const char *header)
+{
+    return fetch_batch_begin(header) + kvs_get_u32(header + 28);
 }
 
 #define FETCH_EXPANSION 8u
