@@ -28,7 +28,8 @@
 /* Zones are far apart from this round trip on. Beyond the second one, a link counts as slow. */
 #define TRIP_FAR_US     40000u
 #define TRIP_LONGEST_US 400000u
-#define TRIP_PIPED_US   10000u /* R27: from here on, a follower has several requests under way */
+#define TRIP_PIPED_US                                                                              \
+    10000u /* from here on, followers use lanes (R27), and reads stay in their zone */
 
 struct timing {
     uint64_t heartbeat_ms, lease_ms, session_ms;

@@ -88,7 +88,7 @@ class Bank:
                     got = ask(self.c, home, f"GET /v1/tables/ledger/items/{name}")
                     assert got.body == b"1"
                 results = ask(self.c, home, "POST /v1/transactions", gets).json()
-                assert sum(int(result["value"]) for result in results) == 0
+                assert sum(int(r["item"]["value"]) for r in results) == 0
                 self.reads += 1
             time.sleep(0.2)
 
@@ -111,6 +111,23 @@ def test_distance_is_no_fault(c):
     assert c.reasons() == []
     trips = {t["from"] + t["to"]: t["ms"] for t in c.get("cluster")["round_trips"]}
     assert sorted(trips) == sorted(TRIPS_S)
+
+
+def test_a_read_of_any_replica_stays_in_its_region(c):
+    keys = c.fill("wallets", "near-", 12)
+
+    def read_all():
+        for key, host in itertools.product(keys, HOSTS["b"]):
+            request = f"GET /v1/tables/wallets/items/{key}?read=any"
+            soon(c.links.http(c[host], request, also=[404]).status == 200, key)
+
+    c.patiently(read_all)
+    c.regions.cut_off("b")
+    try:
+        read_all()
+    finally:
+        c.regions.change(cut=[])
+    wait_home(c)
 
 
 def test_each_region_is_cut_off_and_returns(c):
@@ -150,23 +167,25 @@ def pause_s(c, lost):
             ends.append(time.monotonic())
 
     with ThreadPoolExecutor(64) as pool:
-        c.patiently(lambda: (pool.submit(probe), soon(ends, "writes stay paused")))
+        while not ends and time.monotonic() - begun < c.patiently.seconds:
+            pool.submit(probe)
+            time.sleep(0.15)
+    assert ends, "writes stay paused"
     return min(ends) - begun
 
 
 def test_two_regions_lose_each_other(c):
+    def epochs_after_writes(count):
+        for _ in range(count):
+            c.patiently(lambda: ask(c, "c", "PUT /v1/tables/wallets/items/third", "1"))
+            time.sleep(1)
+        got = ask(c, "c", "GET /v1/tables/wallets/partitions", wait_s=30).json()
+        return [partition["leader_epoch"] for partition in got["partitions"]]
+
     c.regions.change(cut=["ab"])
     try:
-        ask_third = lambda request: ask(c, "c", request, wait_s=10).json()  # noqa: E731
-        path = "GET /v1/tables/ledger/partitions"
-        c.until(
-            lambda: {c[p["leader"]].host for p in ask_third(path)["partitions"]}
-            <= set(HOSTS["c"]),
-            True,
-        )
-        for region in HOSTS:
-            request = f"PUT /v1/tables/wallets/items/from-{region}"
-            c.patiently(lambda: ask(c, region, request, "1"))
+        settled = epochs_after_writes(25)
+        assert epochs_after_writes(25) == settled
     finally:
         c.regions.change(cut=[])
     wait_home(c)
@@ -194,7 +213,7 @@ def test_costs(c):
         adds = [dict(table=table, op="add", key=key, by=1) for table in TABLES]
         ask(c, region, "POST /v1/transactions", adds, versions, wait_s=30)
 
-    put("a", "cost")
+    c.patiently(lambda: put("a", "cost"))
     early = {"KVS-Versions": "optional"}
     for region, callers in itertools.product("ab", (1, 16)):
         calls = {
@@ -233,4 +252,4 @@ def test_a_copy_over_a_narrow_link(c):
     assert "copy_nearby partition=files/0 from=kvs-3" in c["kvs-6"].log()
     for key, value in items.items():
         request = f"GET /v1/tables/files/items/{key}?read=any"
-        assert c.links.http(c["kvs-6"], request).body == value.encode()
+        assert c.patiently(lambda: ask(c, "c", request)).body == value.encode()

@@ -20,7 +20,7 @@
  *   stream       the log of one partition; the server's journal contains all its streams
  *   upkeep       what each loop does for its partitions ten times per second (upkeep.c)
  *   incarnation  the random id of a server process, new at each start
- *   R1 to R26    the rules in replication.md, which also explains ISR and node epoch
+ *   R1 to R27    the rules in replication.md, which also explains ISR and node epoch
  *   T1 to T17    the rules in transactions.md, which also explains home, attempt and intent
  *   S1 to S10    the rules in splitting.md, which also explains successor, parent and child
  *

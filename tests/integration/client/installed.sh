@@ -18,7 +18,7 @@ symbols() { # LIBRARY HEADER
         tr ';{}' '\n' | grep -v 'static inline' | grep -oE '\bkvs_[a-z0-9_]+ ?\(' | tr -d ' (' |
         grep -vE '^kvs_(slice.*|err|err_os|err_wrap|code_name|code_text)$' | sort -u >"$work/declared"
     diff "$work/declared" "$work/exported" >&2 || fail "kvs/$2.h and lib$1.so differ (<: declared, >: exported)"
-    nm -D --defined-only "$library" | awk '$2 == "T" && $3 !~ /@@KVS[A-Z]+_1\.[0-4]$/' | grep . &&
+    nm -D --defined-only "$library" | awk '$2 == "T" && $3 !~ /@@KVS[A-Z]+_1\.[0-9]+$/' | grep . &&
         fail "lib$1.so has symbols without a version"
     [ "$(objdump -p "$library" | grep -c NEEDED)" -le 10 ] || fail "lib$1.so needs more than 10 libraries"
 }

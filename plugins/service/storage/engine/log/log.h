@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The log of a partition: its batches on their way through the journal, their commit or truncation,
- * and the requests that wait for them. R1 to R26 are the rules in replication.md.
+ * and the requests that wait for them. R1 to R27 are the rules in replication.md.
  *
  *   log.c      life cycle;  state.c  what the role and the offsets allow
  *   batches.c  the open batch;  codec.c  compression;  seal.c  when batches are sealed

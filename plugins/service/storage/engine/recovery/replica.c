@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Leading and following; see the section "replication" in partition.h. The rules R1 to R26 are in
+ * Leading and following; see the section "replication" in partition.h. The rules R1 to R27 are in
  * replication.md. */
 #include "recovery/recovery.h"
 
