@@ -4,7 +4,7 @@
  *
  *   - the leaders are in their zone, none of them changes, and the status is healthy;
  *   - most puts take one round trip, also if they follow each other closely;
- *   - while each zone in turn is silent, writes pause for at most PAUSE_MS; then the leaders return;
+ *   - while each zone in turn is silent, writes pause for at most PAUSE_MS; then leaders return;
  *   - while two zones do not reach each other, writes go on, and the leaders soon stop changing;
  *   - a new replica gets its copy from a follower in its zone. */
 #include <inttypes.h>

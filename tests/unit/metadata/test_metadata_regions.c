@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * R14 and R15 with zones that are far apart: leader_zone, and longer leases. Each node has a zone of
- * its own name, and each step continues from a snapshot. */
+ * R14 and R15 with zones that are far apart: leader_zone, and longer leases. Each node has a zone
+ * of its own name, and each step continues from a snapshot. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

@@ -501,8 +501,8 @@ int32_t state_zone_heir(const struct meta_state *s, const struct meta_table *t,
     return state_in_leader_zone(s, t, slot) && prefers_another(s, t, p) ? (int32_t)slot : -1;
 }
 
-/* R15: {"op":"leaders.gather","nodes":[slot..],"max":n}: these nodes take the leaderships that belong in
- * their zone. */
+/* R15: {"op":"leaders.gather","nodes":[slot..],"max":n}: these nodes take the leaderships that
+ * belong in their zone. */
 int leaders_gather(struct meta_work *w, const json_t *cmd)
 {
     const json_t *nodes = json_object_get(cmd, "nodes");

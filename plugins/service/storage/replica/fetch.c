@@ -17,8 +17,8 @@
  * follower already has a newer map, which will arrive here soon.
  *
  * R27: a piped request takes nothing before its last visit. It looks again whenever it is woken,
- * because another request of its follower may have taken the records, and it may have to wait for its
- * turn (pipe.c).
+ * because another request of its follower may have taken the records, and it may have to wait for
+ * its turn (pipe.c).
  *
  * There are no buffers for individual followers: the partition keeps its recent batches in memory
  * for all of them, and older ones are read from the journal.

@@ -78,7 +78,8 @@ struct kvs_slice lanes_fit(struct part *part, struct kvs_slice batches)
     return batches;
 }
 
-/* An epoch has only one leader, and it gives records only to a log that is a beginning of its own. */
+/* An epoch has only one leader, and it gives records only to a log that is a beginning of its
+ * own. */
 static int entry_take(struct loop *l, const struct fetch_entry *e, struct kvs_slice batches)
 {
     struct part *part = part_find(l, (uint32_t)(e->stream >> 32), (uint32_t)e->stream);

@@ -8,7 +8,8 @@
  * read is never split. A change of the rate ends the wait.
  *
  * A link to a far zone may be much narrower than that rate. So after each read from there, copies
- * also pause for as long as it has taken beyond a round trip, and leave half of the link to writes. */
+ * also pause for as long as it has taken beyond a round trip, and leave half of the link to
+ * writes. */
 #include "replica/replica.h"
 
 #define WAIT_NS_MAX 60000000000u /* wait at most a minute, however low the rate */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * The side of a rebuild that has the data: answers replica.snapshot; see pages.h. That is the leader,
- * or a follower near a new replica (relay.c). */
+ * The side of a rebuild that has the data: answers replica.snapshot; see pages.h. That is the
+ * leader, or a follower near a new replica (relay.c). */
 #include "replica/pages.h"
 
 #include "answer.h"

@@ -3,8 +3,8 @@
  * R27: what a leader has sent to a follower that has several requests under way; see fetch.h, and
  * lanes.c for the follower. None of this counts for a commit: only positions acknowledge records.
  *
- * Responses leave at an even pace, so that a burst of writes does not use up all requests, and leave
- * the next write waiting for a whole round trip. */
+ * Responses leave at an even pace, so that a burst of writes does not use up all requests, and
+ * leave the next write waiting for a whole round trip. */
 #include "replica/fetch.h"
 
 #define TURNS_PER_TRIP 5u
