@@ -24,7 +24,7 @@ struct merge {
     const struct asked *q;
     struct row *rows; /* [count] */
     size_t count;
-    crypto_generichash_state hash;
+    struct kvs_buf hashed;  /* what its version is made of */
     struct kvs_buf members; /* of the result */
 };
 
@@ -119,7 +119,7 @@ static int rows_merge(struct merge *m, const struct look *looks, const struct lo
 
 static void hash_add(struct merge *m, struct kvs_slice bytes)
 {
-    (void)crypto_generichash_update(&m->hash, (const uint8_t *)bytes.ptr, bytes.len);
+    kvs_buf_append(&m->hashed, bytes.ptr, bytes.len);
 }
 
 static int items_put_all(struct merge *m)
@@ -179,11 +179,12 @@ static int result_keep(struct merge *m, uint64_t *size)
     char version[2 * QUERY_VERSION_SIZE + 1];
     uint8_t hash[QUERY_VERSION_SIZE];
 
-    if (m->members.failed) {
+    if (m->members.failed || m->hashed.failed) {
         trouble_code(m->c, KVS_ENOMEM);
         return 0;
     }
-    (void)crypto_generichash_final(&m->hash, hash, sizeof hash);
+    (void)crypto_generichash(hash, sizeof hash, (const uint8_t *)m->hashed.ptr, m->hashed.len, NULL,
+                             0);
     (void)sodium_bin2hex(version, sizeof version, hash, sizeof hash);
     if (m->q->if_version.ptr != NULL) {
         if (!kvs_slice_eq_str(m->q->if_version, version)) {
@@ -215,11 +216,12 @@ static int query_merge(struct coordinator *c, const struct look *looks, const st
             return 0; /* it has had a trouble */
         }
     }
-    (void)crypto_generichash_init(&m.hash, NULL, 0, QUERY_VERSION_SIZE);
+    kvs_buf_init(&m.hashed, c->route.svc->host, &transaction_memory);
     kvs_buf_init(&m.members, c->route.svc->host, &transaction_memory);
     is_done = rows_merge(&m, looks, end) &&
               (m.q->sight.counts ? count_put(&m) : items_put_all(&m)) && result_keep(&m, size);
     kvs_buf_fini(&m.members);
+    kvs_buf_fini(&m.hashed);
     return is_done;
 }
 
