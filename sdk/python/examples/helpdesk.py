@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 """The storage of a help desk for many organizations: python3 helpdesk.py URL
 
-The manual explains it on the page "Modelling data"."""
+The manual explains it on the pages "Modelling data", "Queries and patches" and
+"Live queries"."""
 
 from __future__ import annotations
 
@@ -62,6 +63,11 @@ class Desk:
     def follow_inbox(self, assignee: str) -> kvs.Live[Ticket]:
         return self.tickets.live("inbox", eq=assignee, any_of=UNFINISHED)
 
+    def follow_newest(self, assignee: str) -> kvs.Live[Ticket]:
+        return self.tickets.live(
+            "inbox", eq=assignee, any_of=UNFINISHED, descending=True, limit=20
+        )
+
     def close_ticket(self, key: str) -> bool:
         try:
             found = self.tickets.patch(
@@ -93,9 +99,12 @@ def main(url: str) -> None:
         desk = Desk(client, "org7")
         keys = [desk.open_ticket(f"Printer {n}", "u3", ["paper"]) for n in range(25)]
         screen = desk.follow_inbox("u3")
-        print("on the screen:", len(next(screen).items))
-        print("closed:", desk.close_ticket(keys[0]), desk.close_ticket(keys[0]))
-        print("on the screen:", [change.kind for change in next(screen).changes])
+        print(len(next(screen).items))  # 25
+        desk.close_ticket(keys[0])
+        print([change.kind for change in next(screen).changes])  # ['leave']
+        print("closed again:", desk.close_ticket(keys[0]))
+        newest = next(desk.follow_newest("u3")).items
+        print(len(newest), "on the screen, from", newest[0].value.title)
         print("hours:", *(desk.book(keys[1], Decimal(h)) for h in ("0.1", "0.2")))
         print("by status:", *desk.hours_by_status("u3").items())
         print("with paper and 'printer 2':", desk.count_tagged("paper", "printer 2"))

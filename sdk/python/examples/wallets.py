@@ -26,12 +26,16 @@ class TooPoor(Exception):
 
 
 def pay(payment: str, payer: str, payee: str, amount: int) -> None:
+    if amount <= 0:
+        raise ValueError("the amount must be positive")
+
     def transfer(tx: kvs.Transaction) -> None:
         done, source = tx.get_many([(payments, payment), (wallets, payer)])
         if done:
             return
         if source is None or source.value < amount:
             raise TooPoor(payer)
+        tx.check(wallets, payee, if_present=True)
         tx.put(wallets, payer, source.value - amount)
         tx.add(wallets, payee, amount)
         tx.put(payments, payment, {"from": payer, "to": payee, "amount": amount})
@@ -41,9 +45,9 @@ def pay(payment: str, payer: str, payee: str, amount: int) -> None:
 
 def hold(seat: str, customer: str) -> bool:
     def take(tx: kvs.Transaction) -> bool:
-        if tx.count(holds, "customer", eq=customer) >= 4:
+        if tx.get(holds, seat) or tx.count(holds, "customer", eq=customer) >= 4:
             return False
-        tx.put(holds, seat, {"customer": customer}, if_absent=True, ttl="10m")
+        tx.put(holds, seat, {"customer": customer}, ttl="10m")
         return True
 
     return client.transaction(take)

@@ -41,24 +41,20 @@ returns() { # EXIT_STATUS FAULTS ARGUMENTS OF kvs_write
 run_page concepts
 run_page reference/tables
 value_is quotes 42 '{"status": "paid", "total": 10}'
+printed '@.left >= 0. is false' "index 'mail' is unique" "'nick' was not added"
+value_is shelves tea '{"name": "Tea", "left": 1}'
 
 ! kvsctl lock thumbnails nightly -- true 2>"$work/out" || fail "a cache holds a lock"
 grep -q when_full=refuse "$work/out" || fail "a lock in a cache: $(cat "$work/out")"
 
-run_page queries
+run_page reference/queries
 printed '{"count":2,"examined":2}' '{"votes":1}' '{"votes":0}' '"json":{"title":"Laptop"}' '"json":{"status":"open"}'
 
-python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$url" modelling
-python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$url" ../../README
-
-python3 -B "$source_dir/tests/integration/manual/programs.py" "$source_dir" "$url" transactions
-run_page transactions
+run_page reference/transactions
 printed '"value":"35"' '"value":"170"'
 value_is holds seat20 '{"customer": "bob"}'
 
 run_page rules
-printed '@.left >= 0. is false' "index 'mail' is unique" "'nick' was not added"
-value_is shelves tea '{"name": "Tea", "left": 1}'
 
 run_page guarantees
 value_is stock coffee 4
@@ -84,7 +80,7 @@ value_is visits ann apples
 run_page reference/errors
 grep -q table_not_found "$work/out" || fail "errors.md: $(cat "$work/out")"
 
-run_page live
+run_page reference/live
 printed '"key":"t2"'
 run_page changes
 grep -qE 'fence [0-9]+' "$work/out" || fail "changes.md: no fence: $(cat "$work/out")"
