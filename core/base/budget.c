@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Decides which reservations of requests fit; see kvs/budget.h. The manual has the same rules
- * (reference/memory.md). A reservation is granted if one of these holds:
+ * (memory.md of the manual). A reservation is granted if one of these holds:
  *
  *   1. All reservations of its use stay within their capacity: a fixed share of the limit, and a
  *      part of the memory that the data leaves free. Inputs get the smaller part, because a write
