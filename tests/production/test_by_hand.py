@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A cluster whose files were made without kvsctl setup, as setup.md describes."""
+"""A cluster whose files were made without kvsctl setup, as cluster.md describes."""
 import re
 from typing import Any
 
@@ -11,7 +11,7 @@ JOIN = "plugins: {service: {metadata: {join: 'https://kvs-1:9200'}}}"
 
 
 def set_up(c: Cluster) -> None:
-    page = Page("setup.md")
+    page = Page("cluster.md")
     (settings,) = re.findall(r"(?s)```yaml\n(.*?)```", page.sections["By hand"])
     c.servers = [c.boot(f"kvs-{n}") for n in (1, 2, 3)]
     c.balancer = c.servers[1]
