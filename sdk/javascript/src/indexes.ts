@@ -102,7 +102,8 @@ export async function waitUntilBuilt(
 /** Resolves to the settings once the stored items have been examined for a new
  * rule, or rejects with the reason why it was refused. A server may still
  * describe the table as it was before the rule, so a refusal that `former` has
- * already counts only after a while. */
+ * already counts only after a while, unless `former` shows that the examination
+ * has ended. */
 export async function waitUntilChecked(
   table: Table,
   hasRule: (settings: Settings) => boolean,
@@ -118,6 +119,7 @@ export async function waitUntilChecked(
       if (hasRule(settings)) return settings;
       const isNew =
         !former ||
+        (former.unchecked_from === undefined && !hasRule(former)) ||
         JSON.stringify(refusals) !== JSON.stringify(former.refused_indexes);
       if (isNew || now() >= knownBy) {
         const reason = refusals?.at(-1)?.reason ?? 'the rule was removed';

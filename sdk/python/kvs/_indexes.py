@@ -95,8 +95,10 @@ async def wait_until_checked(
     """Returns the settings once the stored items have been examined for a new rule, or
     raises the reason why it was refused. A server may still describe the table as it
     was before the rule, so a refusal that `former` has already counts only after a
-    while.
+    while, unless `former` shows that the examination has ended.
     """
+    if former is not None and "unchecked_from" not in former and not has_rule(former):
+        former = None
     known_by = table._deadline()
     pause = FIRST_PAUSE
     while True:

@@ -523,7 +523,7 @@ class Table(Generic[V]):
         as_put  keep nothing of the item, as `put` does
 
         The item keeps its content type, index entries and deadline, unless they are
-        given here. A table with a ttl extends the deadline, as with every write.
+        given here. A table with a ttl extends the deadline, as with a put.
         """
         give_up_at = time.monotonic() + self.timeout * 2 / 3
         deadline = self._deadline()

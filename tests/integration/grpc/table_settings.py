@@ -16,7 +16,8 @@ target, descriptors, url, kvsctl, work = sys.argv[1:]
 c = Client(target, descriptors)
 TABLES = 'kvs.v1.Tables/'
 # Values that the schema cannot suggest. With one server, the numbers of replicas have only one.
-VALUES = dict(ttl='5h', index='hash', compression='zlib', replication_factor=1, min_in_sync_replicas=1, check='@.left >= 0')
+VALUES = dict(ttl='5h', index='hash', compression='zlib', replication_factor=1, min_in_sync_replicas=1, check='@.left >= 0',
+              leader_zone='east')
 NO_SETTINGS = {'name', 'first_epoch', 'roots', 'seed', 'indexes', 'add_indexes', 'drop_indexes', 'scan_indexes'}
 A_SPLIT = {'partitions', 'servers'}  # as a change, they start a job
 OPTIONS = dict(index='keys')  # of kvsctl, if they are not named after their setting

@@ -13,8 +13,12 @@ static int has_settled(const struct metadata *self, uint32_t slot)
     uint64_t calm_ms = timing_calm_ms(metadata_timing(self)) << (returns > 0 ? returns - 1 : 0);
     uint64_t now_ms = kvs_now_ms(self->host),
              since_ms = self->view->state.nodes[slot].registered_at;
+    uint64_t silent_ms = (kvs_mono_ns(self->host) - self->nodes[slot].heard_ns) / NS_PER_MS;
 
-    return evidence_is_heard(self, slot) && (now_ms < since_ms || now_ms - since_ms >= calm_ms);
+    if (silent_ms > timing_horizon_ms(metadata_timing(self))) {
+        return 0;
+    }
+    return now_ms < since_ms || now_ms - since_ms >= calm_ms;
 }
 
 /* The slots of the servers that should take leaderships now; NULL: there are none. */

@@ -78,7 +78,8 @@ final class Indexes {
     /**
      * Returns the settings once the stored items have been examined for a new rule, or throws the
      * reason why it was refused. A server may still describe the table as it was before the rule,
-     * so a refusal that {@code former} has already counts only after a while. That may be null.
+     * so a refusal that {@code former} has already counts only after a while, unless it shows that
+     * the examination has ended. It may be null.
      */
     static Map<String, Object> waitUntilChecked(
             Table table, Predicate<Map<String, Object>> hasRule, Map<String, Object> former) {
@@ -95,7 +96,8 @@ final class Indexes {
                 if (hasRule.test(settings)) {
                     return settings;
                 }
-                boolean isNew = former == null || !refusalsIn(settings).equals(refusalsIn(former));
+                boolean isNew = former == null || !refusalsIn(settings).equals(refusalsIn(former))
+                        || (!former.containsKey("unchecked_from") && !hasRule.test(former));
                 if (isNew || Clock.now() >= knownBy) {
                     throw refusal(table, refusalsIn(settings));
                 }

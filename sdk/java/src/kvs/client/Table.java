@@ -162,7 +162,7 @@ public final class Table {
      * Changes an item that others may change at the same time.
      *
      * <p>The item keeps its content type, index entries and deadline, unless they are given here. A
-     * table with a ttl extends the deadline, as with every write. If the new value is a record, it
+     * table with a ttl extends the deadline, as with a put. If the new value is a record, it
      * also keeps the members that the record does not declare.
      *
      * @param <T> the type of the value
