@@ -572,7 +572,7 @@ typedef int (*kvs_update_fn)(void *arg, const struct kvs_item *item, struct kvs_
  *
  * Of `op` it uses key, partition_key, acks and timeout_ms. The item keeps its content type, index
  * entries and deadline, unless `op` has them. A table with a ttl extends the deadline, as with
- * every write. With the flag KVS_OP_AS_PUT it keeps none of them. Returns 0, also if nothing was
+ * a put. With the flag KVS_OP_AS_PUT it keeps none of them. Returns 0, also if nothing was
  * written (the fate is then KVS_FATE_NONE), or KVS_EPRECONDITION if the item keeps changing, and
  * the codes of kvs_item_run; KVS_EINVAL if `op` has a condition. */
 int kvs_item_update(struct kvs_client *c, const char *table, const struct kvs_op *op,

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """U14 to U18: no writer can take a unique value that is in use, also if the index is new."""
 import json
-import os
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -224,10 +223,6 @@ def test_retry_of_a_batch_keeps_its_order_after_a_partition_was_away(cluster):
     assert [result["status"] for result in results] == [201, 204] * len(keys)
 
 
-@pytest.mark.skipif(
-    os.environ.get("KVS_SANITIZE") == "tsan",
-    reason="it measures memory, and keeps one event loop busy for minutes there",
-)
 def test_many_values_in_many_partitions_fit_into_little_memory(cluster):
     c = cluster(1, *SETTINGS, "plugins.service.storage.memory_limit=128MiB")
     c.servers[0].start()

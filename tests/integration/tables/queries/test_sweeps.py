@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Counts, sums and sparse lists of several pages on three servers, beside a model."""
 import json
-import os
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal, localcontext
 from random import Random
@@ -49,7 +48,7 @@ class Filled:
         ]
         puts.append({"op": "put", "key": "u", "value": "{" + "no JSON " * 40})
         for begin in range(0, len(puts), 200):
-            _, results = self.tables[0].served("POST", "/batch", puts[begin:][:200])
+            results = self.tables[0].served("POST", "/batch", puts[begin:][:200])[1]
             assert [result for result in results if result["status"] != 201] == []
 
     def pages(self, **query):
@@ -144,10 +143,6 @@ def test_lists_with_few_matches(filled, dense_from):
         assert [item["key"] for item in back] == earlier[-60:]
 
 
-@pytest.mark.skipif(
-    os.environ.get("KVS_SANITIZE") == "tsan",
-    reason="it measures memory, and keeps one event loop busy for minutes there",
-)
 def test_long_groups_fit_a_small_server(source, build):
     limit = "plugins.service.storage.memory_limit=128MiB"
     with SmallCluster(1, OS, limit, version=(source, build)) as c:
