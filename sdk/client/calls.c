@@ -224,16 +224,17 @@ static int wait_for_map(struct call *call, uint64_t now)
     return 1;
 }
 
-/* Lets follow_check abandon this attempt, if it is safe to repeat, and is a long poll or goes to
- * one partition. */
+/* Lets follow_check abandon this attempt, if it is safe to repeat, and is a long poll, reads items
+ * or goes to one partition. */
 static void watch_leader(struct call *call, uint64_t now)
 {
     struct kvs_client *c = call->client;
+    int reads_items = (call->flags & CALL_ITEMS) != 0 && !call->retry.write;
 
     call->overdue_ms = UINT64_MAX;
     call->map_version_chosen = c->map.version;
     call->fencings_chosen = c->map.fencings;
-    if (call->partition_key.ptr == NULL && call->poll == NULL) {
+    if (call->partition_key.ptr == NULL && call->poll == NULL && !reads_items) {
         return;
     }
     if (call->server != NULL || (call->retry.write && !call->retry.keyed) ||
@@ -484,6 +485,7 @@ static void note_end(struct call *call, uint64_t now)
 
     queue_leave(call);
     call->record->r.status = call->facts.status;
+    zone_learn(call, wire_now_ns());
     if (call->facts.end == TRY_ANSWERED) {
         server_responded(s);
         return;

@@ -144,13 +144,14 @@ enum call_state {
 };
 
 enum call_flag {
-    CALL_ITEMS = 1,     /* goes to storage servers; other calls go to metadata servers */
-    CALL_KEYED = 2,     /* has an Idempotency-Key */
-    CALL_INTERNAL = 4,  /* made by the client itself; see follow.c */
-    CALL_FRESH = 8,     /* needs a new connection; see wire.c */
-    CALL_DIRECT = 16,   /* only the leader may respond to this attempt */
-    CALL_ALONE = 32,    /* must not use a shared connection (link) */
-    CALL_UNQUEUED = 64, /* of a function: it may hold items that others wait for; see queue.c */
+    CALL_ITEMS = 1,         /* goes to storage servers; other calls go to metadata servers */
+    CALL_KEYED = 2,         /* has an Idempotency-Key */
+    CALL_INTERNAL = 4,      /* made by the client itself; see follow.c */
+    CALL_FRESH = 8,         /* needs a new connection; see wire.c */
+    CALL_DIRECT = 16,       /* only the leader may respond to this attempt */
+    CALL_ALONE = 32,        /* must not use a shared connection (link) */
+    CALL_UNQUEUED = 64,     /* of a function: it may hold items that others wait for; see queue.c */
+    CALL_ANY_REPLICA = 128, /* a replica may answer, even if it is not the leader */
 };
 
 /* Which addresses of a name an attempt uses. */
@@ -296,6 +297,8 @@ void call_link(struct call **list, struct call *call);
 struct server *choose_server(struct call *call, uint64_t now_ms, int *ret_direct);
 /* The leader of the call's partition according to the map, or NULL if that is unknown. */
 struct server *choose_leader(const struct call *call);
+/* Learns from the attempt that has just ended how far the zone of its server is. */
+void zone_learn(const struct call *call, uint64_t now_ns);
 void server_responded(struct server *s);
 void server_failed(struct server *s, int connect_timed_out, uint64_t now_ms);
 void server_has_no_items(struct server *s, uint64_t now_ms);

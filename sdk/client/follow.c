@@ -10,7 +10,8 @@
  *
  * While an attempt is overdue, its server may have vanished, and the source of the map with it. The
  * client then hurries: it sends short polls, and soon gives up on a silent source. A long poll is
- * late by design, so it only makes the client send one such poll now and then. */
+ * late by design, and a read that needs no leader may be. These only make the client send one such
+ * poll now and then. */
 #include <jansson.h>
 #include <stdio.h>
 
@@ -26,6 +27,7 @@
 #define HURRY_MS          1000u /* how long the client hurries after it has seen one */
 #define HURRIED_WAIT_MS   100u
 #define HURRIED_ANSWER_MS 500u
+#define FAR_ANSWER_MS     1000u /* the same in a zone that may be far */
 #define PATH_MAP          "/v1/metadata"
 #define PATH_SETTINGS     "/v1/plugins"
 
@@ -94,6 +96,13 @@ static void ask(struct kvs_client *c, struct server *s, const char *path, uint64
     call_move(call, CALL_FLYING);
 }
 
+static uint32_t hurried_answer_ms(const struct map *m, const struct server *s)
+{
+    int is_near = s->zone != NULL && s->zone->is_near;
+
+    return m->has_far_zones && !is_near ? FAR_ANSWER_MS : HURRIED_ANSWER_MS;
+}
+
 static void begin(struct kvs_client *c)
 {
     uint32_t wait_ms = (c->conf.on_map != NULL ? WATCH_S : WAIT_S) * 1000u;
@@ -109,7 +118,7 @@ static void begin(struct kvs_client *c)
     }
     if (c->map.version > 0) {
         wait_ms = c->follow.is_hurried ? HURRIED_WAIT_MS : wait_ms;
-        answer_ms = wait_ms + (c->follow.is_hurried ? HURRIED_ANSWER_MS : ANSWER_MS);
+        answer_ms = wait_ms + (c->follow.is_hurried ? hurried_answer_ms(&c->map, s) : ANSWER_MS);
         (void)snprintf(path, sizeof path, PATH_MAP "?after=%llu&delta=true&wait=%ums",
                        (unsigned long long)c->map.version, wait_ms);
     }
@@ -152,7 +161,16 @@ static int is_superseded(const struct call *call)
            leader != call->leader;
 }
 
-/* Whether a long poll waits in vain; see "Failover" in protocol.md. */
+/* Whether a late response suggests that the partition will get a new leader. */
+static int waits_for_leader(const struct call *call)
+{
+    if (call->poll != NULL || call->partition_key.ptr == NULL) {
+        return 0;
+    }
+    return (call->flags & CALL_DIRECT) != 0 || (call->flags & CALL_ANY_REPLICA) == 0;
+}
+
+/* Whether an attempt waits in vain; see "Failover" in protocol.md. */
 static int has_failed(const struct call *call)
 {
     const struct server *s = call->asked;
@@ -190,14 +208,15 @@ void follow_check(struct kvs_client *c, uint64_t now)
     c->follow.check_ms = UINT64_MAX;
     for (struct call *call = c->flying, *next; call != NULL; call = next) {
         uint64_t due_ms = call->overdue_ms;
+        int is_patient = due_ms <= now && !waits_for_leader(call);
 
         next = call->next;
-        if (due_ms <= now && (is_superseded(call) || (call->poll != NULL && has_failed(call)))) {
+        if ((due_ms <= now && is_superseded(call)) || (is_patient && has_failed(call))) {
             call_choose_again(call);
             next = c->flying; /* start again, because on_try may have changed the list */
             continue;
         }
-        if (due_ms <= now && call->poll != NULL) {
+        if (is_patient) {
             is_listening = 1;
             due_ms = now + POLL_CHECK_MS;
         } else if (due_ms <= now) {
@@ -221,7 +240,7 @@ void follow_check(struct kvs_client *c, uint64_t now)
 
 static void take_map(struct kvs_client *c, const struct call *call)
 {
-    uint64_t before = c->map.version;
+    uint64_t before = c->map.version, now_ns = wire_now_ns();
     struct server *s = call->asked;
 
     if (map_read(&c->map, kvs_buf_slice(&call->record->body), s) != 0) {
@@ -234,6 +253,7 @@ static void take_map(struct kvs_client *c, const struct call *call)
         begin(c);
         return;
     }
+    zone_learn(call, now_ns); /* the first map has only just named the zone */
     s->kinds |= (s->kinds & SERVER_STORAGE) == 0 ? SERVER_METADATA : 0u; /* storage servers relay */
     c->follow.source = s;
     c->follow.failures = 0;

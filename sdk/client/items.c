@@ -472,6 +472,8 @@ static void make_request(struct call *call, const char *table, const struct kvs_
         if (op->wait_ms > 0) {
             item_over_http(call);
             call_wait(call, op->wait_ms, op->if_version == NULL ? 404 : 304);
+        } else if (op->read == KVS_READ_ANY && (op->flags & OP_ENVELOPE) == 0) {
+            call->flags |= CALL_ANY_REPLICA;
         }
         return;
     }

@@ -33,6 +33,9 @@ void map_fini(struct map *m)
         free(m->servers[i]);
     }
     free(m->servers);
+    for (uint32_t i = 0; i < m->zone_count; i++) {
+        free(m->zones[i]);
+    }
     map_init(m);
 }
 
@@ -216,7 +219,46 @@ static int is_one_process(const json_t *root)
                   text_of(json_array_get(nodes, 0), "id")) == 0;
 }
 
-/* Reads the ids and kinds of all servers in the map. */
+/* Returns the zone with this name, which is added if it is new. Returns NULL for "", and if there
+ * is no room. */
+static struct zone *zone_named(struct map *m, const char *name)
+{
+    struct zone *z;
+
+    for (uint32_t i = 0; i < m->zone_count; i++) {
+        if (strcmp(m->zones[i]->name, name) == 0) {
+            return m->zones[i];
+        }
+    }
+    if (*name == '\0' || m->zone_count == MAP_ZONES_MAX) {
+        return NULL;
+    }
+    z = calloc(1, sizeof *z);
+    if (z != NULL) {
+        (void)snprintf(z->name, sizeof z->name, "%s", name);
+        m->zones[m->zone_count++] = z;
+    }
+    return z;
+}
+
+/* A single zone leaves nothing to choose, so it counts as none. */
+static void settle_zones(struct map *m)
+{
+    const struct zone *first = NULL;
+
+    m->has_zones = 0;
+    for (uint32_t i = 0; i < m->server_count; i++) {
+        const struct zone *z = m->servers[i]->zone;
+
+        first = first == NULL ? z : first;
+        m->has_zones |= z != NULL && z != first;
+    }
+    for (uint32_t i = 0; i < m->server_count && !m->has_zones; i++) {
+        m->servers[i]->zone = NULL;
+    }
+}
+
+/* Reads the ids, kinds and zones of all servers in the map. */
 static void read_servers(struct map *m, const json_t *root, struct server *from)
 {
     static const struct {
@@ -229,6 +271,7 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
         m->servers[i]->id[0] = '\0';
         m->servers[i]->was_fenced = m->servers[i]->is_fenced;
         m->servers[i]->is_fenced = 0;
+        m->servers[i]->zone = NULL;
         m->servers[i]->kinds &= ~(uint32_t)SERVER_STORAGE;
     }
     for (size_t k = 0; k < KVS_ARRAY_COUNT(LISTS); k++) {
@@ -245,26 +288,30 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
                 m->fencings += s->is_fenced && !s->was_fenced;
                 read_grpc_port(s, json_object_get(o, "endpoints"));
                 (void)snprintf(s->id, sizeof s->id, "%s", text_of(o, "id"));
+                s->zone = s->zone != NULL ? s->zone : zone_named(m, text_of(o, "rack"));
             }
         }
     }
+    settle_zones(m);
 }
 
-static struct table *table_new(const json_t *o)
+static struct table *table_new(const json_t *o, int has_zones)
 {
     const json_t *hash = json_object_get(o, "hash");
     uint64_t count = number_of(o, "partitions"), version = number_of(hash, "version");
     uint64_t roots = version == KVS_HASH_VERSION    ? count
                      : version == KVS_HASH_VERSION2 ? number_of(o, "roots")
                                                     : 0;
+    uint64_t in_sync_count = has_zones ? count * MAP_IN_SYNC_MAX : 0;
     const char *name = text_of(o, "name");
     struct table *t;
 
     if (count == 0 || count > KVS_PARTITION_COUNT_MAX || strlen(name) > KVS_TABLE_NAME_SIZE_MAX) {
         return NULL;
     }
-    t = calloc(1, sizeof *t + count * sizeof(struct server *));
+    t = calloc(1, sizeof *t + (count + in_sync_count) * sizeof(struct server *));
     if (t != NULL) {
+        t->in_sync = has_zones ? t->leaders + count : NULL;
         (void)snprintf(t->name, sizeof t->name, "%s", name);
         t->id = (uint32_t)number_of(o, "id");
         t->partition_count = (uint32_t)count;
@@ -288,6 +335,15 @@ static struct table *by_id(struct table **tables, uint32_t count, uint64_t id)
     return NULL;
 }
 
+static void read_in_sync(const struct map *m, const json_t *ids, struct server **ret_servers)
+{
+    for (size_t i = 0; i < json_array_size(ids) && i < MAP_IN_SYNC_MAX; i++) {
+        const char *id = json_string_value(json_array_get(ids, i));
+
+        ret_servers[i] = id == NULL || *id == '\0' ? NULL : by_name(m, id);
+    }
+}
+
 /* Reads the leaders of the new tables. The partitions of a table follow each other, so each table
  * is looked up only once. */
 static int read_partitions(const struct map *m, const json_t *root, struct table **tables,
@@ -307,6 +363,9 @@ static int read_partitions(const struct map *m, const json_t *root, struct table
             return KVS_EPEER;
         }
         t->leaders[partition] = *leader == '\0' ? NULL : by_name(m, leader);
+        if (t->in_sync != NULL) {
+            read_in_sync(m, json_object_get(o, "isr"), &t->in_sync[partition * MAP_IN_SYNC_MAX]);
+        }
     }
     return 0;
 }
@@ -382,7 +441,7 @@ static int read_root(struct map *m, const json_t *root, struct server *from)
     read_servers(m, root, from);
     json_array_foreach(list, i, o)
     {
-        tables[count] = table_new(o);
+        tables[count] = table_new(o, m->has_zones);
         if (tables[count] == NULL) {
             rc = KVS_EPEER;
             break;
@@ -396,6 +455,7 @@ static int read_root(struct map *m, const json_t *root, struct server *from)
     }
     replace_tables(m, root, tables, count);
     m->version = version;
+    m->has_far_zones = json_is_true(json_object_get(root, "far_zones"));
     (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", text_of(root, "cluster_id"));
     return 0;
 }

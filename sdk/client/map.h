@@ -13,10 +13,20 @@
 #define MAP_ID_SIZE      128u
 #define MAP_ADDRESS_SIZE 46u
 #define MAP_UNREADY_MAX  8u
+#define MAP_ZONES_MAX    64u /* servers in further zones count as near */
+#define MAP_IN_SYNC_MAX  12u /* replicas of a partition */
 
 enum server_kind {
     SERVER_METADATA = 1, /* provides the map and the methods for the cluster */
     SERVER_STORAGE = 2,  /* stores items */
+};
+
+/* What the client has learned about a zone; see "Zones" in protocol.md. */
+struct zone {
+    char name[MAP_ID_SIZE];
+    uint32_t is_near;         /* one of its servers has responded faster than a far one can */
+    uint32_t slow_count;      /* reads that took longer, up to the number that makes it far */
+    uint64_t silent_until_ms; /* an attempt has timed out there, so it comes last until then */
 };
 
 /* A server. This structure exists as long as the map, even if the server was removed from the
@@ -25,6 +35,7 @@ struct server {
     char url[MAP_URL_SIZE]; /* "http://host:port" */
     char id[MAP_ID_SIZE];   /* as in the map, or "" */
     uint32_t kinds;         /* SERVER_*; 0 if unknown */
+    struct zone *zone;      /* NULL unless the cluster has several */
     uint32_t no_map;        /* it has responded that it has no map */
     uint64_t bad_until_ms;  /* it has failed to respond recently, so avoid it until then */
     uint32_t is_given;      /* the program has named it as an endpoint */
@@ -54,6 +65,10 @@ struct table {
     uint64_t ttl_ms; /* the default of its items; 0: none */
     uint32_t known;  /* the client supports the hash; otherwise only servers can locate keys */
     uint32_t evicts; /* when it is full */
+    /* [partition_count * MAP_IN_SYNC_MAX]: the replicas in sync of each partition, filled up with
+     * NULL. It is allocated with the table, and NULL unless the cluster has several zones. They need
+     * not be far apart yet, because a delta that says so lacks the table. */
+    struct server **in_sync;
     struct server *leaders[]; /* [partition_count]; NULL if a partition has none */
 };
 
@@ -63,7 +78,11 @@ struct map {
     char cluster_id[64];
     struct server **servers;
     uint32_t server_count, table_count;
-    struct table **tables; /* [table_count], sorted by name */
+    struct table **tables;             /* [table_count], sorted by name */
+    struct zone *zones[MAP_ZONES_MAX]; /* like servers, they exist as long as the map */
+    uint32_t zone_count;
+    int has_zones;     /* the servers are in several zones now */
+    int has_far_zones; /* the cluster has found that some of them are far apart */
     int https_only;
 };
 

@@ -221,7 +221,10 @@ final class Adapter {
     }
 
     private Table tableOf(Call call) {
-        Table table = client.table((String) call.options.getOrDefault("table", "t"));
+        String name = (String) call.options.getOrDefault("table", "t");
+        Table table = call.options.get("read") instanceof String read
+                ? client.table(name, Option.read(read))
+                : client.table(name);
         return call.options.get("within") instanceof String key ? table.within(key) : table;
     }
 

@@ -227,6 +227,7 @@ static void take_call(struct call *call, const json_t *words)
     }
     op->clauses = take_clauses(&call->clauses, more);
     op->partition_key = partition_key_of(more);
+    op->read = text(more, "read") != NULL ? KVS_READ_ANY : 0;
     op->if_version = text(more, "if_version");
     op->idempotency_key = text(more, "idempotency_key");
     op->flags = json_is_true(json_object_get(more, "if_absent")) ? KVS_OP_IF_ABSENT : 0;

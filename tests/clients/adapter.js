@@ -87,10 +87,12 @@ class Calls {
   }
 
   tableFor(options) {
-    const { table: name, within } = options;
+    const { table: name = 't', within, read } = options;
     delete options.table;
     delete options.within;
-    const table = name ? this.client.table(name) : this.table;
+    delete options.read;
+    const isOther = name !== 't' || read;
+    const table = isOther ? this.client.table(name, { read }) : this.table;
     return within ? table.within(within) : table;
   }
 

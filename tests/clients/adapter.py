@@ -104,7 +104,8 @@ class Calls:
         self.question = question
 
     def table_for(self, options: dict[str, Any]) -> Any:
-        table = self.client.table(options.pop("table", "t"))
+        name = options.pop("table", "t")
+        table = self.client.table(name, read=options.pop("read", None))
         return table.within(options.pop("within")) if "within" in options else table
 
     async def attempt(self, words: list[Any]) -> Any:

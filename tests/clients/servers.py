@@ -17,6 +17,7 @@ OTHER_HOST = "127.0.{}.{}".format(*random.choices(range(1, 255), k=2))
 MAP_VERSION = 7
 HOUR = 3600
 FAILOVER = 1.0  # seconds; longer than clients wait before they ask for the map
+FAR = 0.025  # seconds; more than a server in a near zone may take
 
 Json = dict[str, Any]
 
@@ -46,7 +47,8 @@ class Request:
 
 
 class Servers:
-    """Storage servers a and b, and metadata server c. All of them return the map."""
+    """Storage servers a and b, and metadata server c. With zones, there is also the
+    storage server d. All of them return the map."""
 
     def __init__(self, situation: Json, answers: Json) -> None:
         self.situation = situation
@@ -69,7 +71,7 @@ class Servers:
         self.forgotten = 0  # connections up to this number get no more responses
 
     async def start(self) -> None:
-        for name in "abc":
+        for name in self.situation.get("zones", "abc"):
             await self.listen(name)
             self.advertised[name] = self.advertise(name)
         if "unready" in self.situation:
@@ -162,14 +164,19 @@ class Servers:
             self.refusals += 1
             await reader.readexactly(int(headers.get("content-length", 0)))
             return await self.send(self.answers["not_ready"], writer)
+        if name in self.situation.get("far", ""):
+            await asyncio.sleep(FAR)
+        is_silent = name in self.situation.get("goes_silent", "")
         if path.startswith("/v1/metadata"):
+            if is_silent and self.requests:
+                await asyncio.sleep(HOUR)
             return await self.send(await self.map_answer(name, path), writer)
         request = Request(name, connection, first, headers)
         if (request.key or "").endswith(".how") and "serve_form" not in self.situation:
             return await self.send(self.record_form(request), writer)
         self.requests.append(request)
         self.fail()
-        what = self.choose(request)
+        what = self.answers["silent"] if is_silent else self.choose(request)
         if not what.get("deaf"):
             body = await reader.readexactly(int(headers.get("content-length", 0)))
             request.body = body[:4096].decode(errors="replace")
@@ -279,9 +286,9 @@ class Servers:
     async def map_answer(self, name: str, path: str) -> Json:
         leader = self.leader
         is_gone = self.has_failed and name == leader
-        if is_gone or name == self.situation.get("map_hangs"):
+        if is_gone or name in self.situation.get("map_hangs", ""):
             return self.answers["silent"]
-        if name not in self.situation.get("map_at", "abcu"):
+        if name not in self.situation.get("map_at", "abcdu"):
             return self.answers["ask_c"]
         if not self.has_map:
             return self.answers["no_leader"]
@@ -291,10 +298,17 @@ class Servers:
             return {"status": 304}
         if self.failed_over.is_set():
             leader = "b"
-        servers = [
-            {"id": name, "endpoints": [f"http://{HOST}:{port}"]}
+        zones = self.situation.get("zones", {})
+        servers = {
+            name: {
+                "id": name,
+                "endpoints": [f"http://{HOST}:{port}"],
+                "rack": zones.get(name, ""),
+            }
             for name, port in self.advertised.items()
-        ]
+        }
+        nodes = [name for name in servers if name != "c"]
+        in_sync = list(self.situation.get("in_sync", nodes))
         count = self.situation.get("partitions", 1)
         table = {
             "id": 1,
@@ -310,17 +324,23 @@ class Servers:
         if "when_full" in self.situation:
             table["when_full"] = self.situation["when_full"]
         partitions = [
-            {"table": 1, "partition": i, "leader": leader[i % len(leader)]}
+            {
+                "table": 1,
+                "partition": i,
+                "leader": leader[i % len(leader)],
+                "isr": in_sync,
+            }
             for i in range(count)
         ]
         if self.failed_over.is_set() or self.situation.get("a_is_fenced"):
-            servers[0]["state"] = "fenced"
+            servers["a"]["state"] = "fenced"
         return {
             "json": {
                 "version": MAP_VERSION + self.failed_over.is_set(),
                 "cluster_id": "c",
-                "members": servers[2:],
-                "nodes": servers[:2],
+                "far_zones": bool(zones) and not self.situation.get("zones_are_near"),
+                "members": [servers["c"]],
+                "nodes": [servers[name] for name in nodes],
                 "tables": [table],
                 "partitions": partitions,
             }

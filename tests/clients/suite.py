@@ -67,6 +67,7 @@ def differences_sent(want: Json, requests: list[Request], first: int) -> Iterato
     seen = {
         "count": len(requests),
         "by": "".join(r.by for r in requests),
+        "ends_by": "".join(r.by for r in requests)[-len(want.get("ends_by", "")) :],
         "only_by": "".join(sorted({r.by for r in requests})),
         "direct": "".join(r.by for r in direct),
         "one_key": len(set(keys)) == 1 and None not in keys,
@@ -98,7 +99,9 @@ async def play(situation: Json, answers: Json, ask: Ask) -> list[str]:
     }
     client["timeout"] = situation.get("timeout", TIMEOUT)
     client["endpoints"] = [servers.url(n) for n in situation.get("endpoints", "cab")]
-    got = await ask(client | {"calls": with_text(situation["calls"], "$large", LARGE)})
+    times = situation.get("times", 1)
+    calls = with_text(situation["calls"] * times, "$large", LARGE)
+    got = await ask(client | {"calls": calls})
     first = len(servers.requests)
     if "then" in situation:
         servers.has_map = not situation.get("map_lost")
@@ -109,7 +112,7 @@ async def play(situation: Json, answers: Json, ask: Ask) -> list[str]:
         got += await ask(client | {"calls": calls})
     servers.stop()
     wrong = [
-        *differences(situation["gives"], got),
+        *differences(situation["gives"] * times, got),
         *differences_sent(situation.get("sent", {}), servers.requests, first),
     ]
     asked = [f"asked: {r.by} {r.line} {r.body[:200]}" for r in servers.requests[:12]]

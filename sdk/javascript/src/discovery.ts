@@ -12,6 +12,8 @@ import { CHECK_MS, now, type Header, type Transport } from './transport.js';
 const RESPONSE_MS_MAX = 3000;
 /** For a newer map, while there is another server to ask. */
 const QUICK_RESPONSE_MS_MAX = 500;
+/** The same in a zone that may be far. */
+const FAR_RESPONSE_MS_MAX = 1000;
 /** How long a server may wait for a newer map; short, so that a silent
  * server is noticed. */
 const WAIT_MS_MAX = 200;
@@ -91,11 +93,14 @@ export class MapLoader {
       const candidates = [...map.servers.values()]
         .filter((s) => (s.isMetadata || !s.isStorage) && !s.hasNoMap)
         .filter((s) => s.avoidUntil <= now() && !asked.has(s));
-      const server = candidates.find((s) => s === map.source) ?? candidates[0];
+      const server = candidates.sort((a, b) => this.compare(a, b))[0];
       if (!server) break;
       asked.add(server);
       const isQuick = map.version !== 0 && candidates.length > 1;
-      const limit = isQuick ? QUICK_RESPONSE_MS_MAX : RESPONSE_MS_MAX;
+      const quick = map.mayBeFar(server)
+        ? FAR_RESPONSE_MS_MAX
+        : QUICK_RESPONSE_MS_MAX;
+      const limit = isQuick ? quick : RESPONSE_MS_MAX;
       // An invalid document is no map.
       if (await this.ask(server, wait, limit).catch(() => false)) {
         map.source = server;
@@ -103,6 +108,16 @@ export class MapLoader {
       }
     }
     map.source = undefined;
+  }
+
+  /** Orders servers by how soon they are asked. */
+  private compare(a: Server, b: Server): number {
+    const { map } = this;
+    const rank = (s: Server) =>
+      (map.isSilent(s, now()) ? 4 : 0) +
+      (map.mayBeFar(s) ? 2 : 0) +
+      (s === map.source ? 0 : 1);
+    return rank(a) - rank(b) || a.failedAt - b.failedAt;
   }
 
   /** Resolves to whether the server has the map. */
@@ -113,11 +128,15 @@ export class MapLoader {
   ): Promise<boolean> {
     const { version } = this.map;
     const query = version ? `?after=${version}&wait=${Math.round(wait)}ms` : '';
+    const began = now();
     const reply = await this.get(server, `/v1/metadata${query}`, wait, limit);
+    const ended = now();
     const isRefusal = reply.status === 404 || reply.status === 421;
     if (reply.status === 200) {
       this.map.update(JSON.parse(reply.text), server);
       this.budget.refill();
+      // The first map has only just named the zone.
+      server.zone?.record(reply, began, ended, false);
     } else if (isRefusal && reply.code !== NO_PROBLEM_DOCUMENT) {
       // A storage server: its response or its settings name a metadata server.
       server.hasNoMap = true;
@@ -141,16 +160,17 @@ export class MapLoader {
     wait: number,
     limit: number,
   ): Promise<Reply> {
+    const began = now();
     const reply = await this.transport.exchange({
       url: server.url,
       verb: 'GET',
       path,
       headers: this.credentials(),
       repeatable: true,
-      deadline: now() + wait + Math.min(limit, this.tryTimeout),
+      deadline: began + wait + Math.min(limit, this.tryTimeout),
       scope: this.clientScope,
     });
-    server.record(reply, now());
+    server.record(reply, began, now(), false);
     return reply;
   }
 }

@@ -7,10 +7,13 @@ import * as hashing from './hashing.js';
 import type { Request } from './request.js';
 import { normalizeEndpoint, Server } from './server.js';
 import { keyBytes, type Key } from './values.js';
+import { Distance, Zone } from './zones.js';
 
 /** The partitions of a table, and its default time to live. */
 export class TableLayout {
   readonly leaders: (Server | undefined)[] = [];
+  /** The replicas in sync, if zones are far apart. */
+  readonly inSync: (Server | undefined)[][] = [];
   /** Set if all partitions have the same leader, which saves hashing. */
   onlyLeader?: Server;
   readonly ttl: number;
@@ -80,6 +83,8 @@ export class ClusterMap {
   source?: Server;
   tables = new Map<string | undefined, TableLayout>();
   readonly servers = new Map<string, Server>();
+  private zones = new Map<string, Zone>();
+  private hasFarZones = false;
   private clusterId = '';
   private readonly httpsOnly: boolean;
 
@@ -124,8 +129,13 @@ export class ClusterMap {
       nodes.length === 1 &&
       members[0].id === nodes[0].id;
     const byId = new Map<string, Server | undefined>();
-    for (const { id, endpoints } of [...members, ...nodes]) {
+    const zones = new Map<string, Zone>();
+    const zoneOf = new Map<Server | undefined, Zone | undefined>();
+    for (const { id, endpoints, rack } of [...members, ...nodes]) {
       byId.set(id, isAlone ? source : this.learn(...endpoints));
+      if (rack && !zones.has(rack))
+        zones.set(rack, this.zones.get(rack) ?? new Zone());
+      zoneOf.set(byId.get(id), zones.get(rack));
     }
     const tables = readTables(document, byId);
     const storage = new Set(nodes.map(({ id }: any) => byId.get(id)));
@@ -136,11 +146,14 @@ export class ClusterMap {
     for (const server of this.servers.values()) {
       if (fenced.includes(server) && !server.isFenced) this.fencings++;
       server.isFenced = fenced.includes(server);
+      server.zone = zones.size > 1 ? zoneOf.get(server) : undefined;
       server.isStorage = storage.has(server);
       server.isListed = storage.has(server) || metadata.has(server);
       server.isMetadata ||= metadata.has(server) || server === source;
     }
     this.tables = tables;
+    this.zones = zones;
+    this.hasFarZones = document.far_zones === true;
     this.clusterId = clusterId;
     this.version = version;
   }
@@ -158,10 +171,51 @@ export class ClusterMap {
     const first = forItems
       ? this.leader(table, options.routingKey)
       : this.source;
+    if (options.anyReplica && this.hasFarZones) {
+      const replica = this.chooseReplica(request, first, last, now);
+      if (replica) return { server: replica, direct: false };
+    }
     if (first && first.avoidUntil <= now && (forItems || first !== last)) {
       return { server: first, direct: forItems };
     }
     return { server: this.chooseAny(forItems, last, now), direct: false };
+  }
+
+  isSilent(server: Server, now: number): boolean {
+    return this.distance(server, now) === Distance.SILENT;
+  }
+
+  mayBeFar({ zone }: Server): boolean {
+    return this.hasFarZones && !zone?.isNear;
+  }
+
+  private distance({ zone, isFenced }: Server, now: number): number {
+    if (zone && (isFenced || zone.silentUntil > now)) return Distance.SILENT;
+    if (!zone || !this.hasFarZones) return Distance.UNKNOWN;
+    return zone.distance(this.source?.zone === zone);
+  }
+
+  private chooseNearest(servers: Server[], now: number): Server | undefined {
+    const least = Math.min(...servers.map((s) => this.distance(s, now)));
+    const nearest = servers.filter((s) => this.distance(s, now) === least);
+    return nearest[Math.floor(Math.random() * nearest.length)];
+  }
+
+  /** Returns undefined if no replica is a better choice than the leader. */
+  private chooseReplica(
+    { table, options }: Request,
+    leader: Server | undefined,
+    last: Server | undefined,
+    now: number,
+  ): Server | undefined {
+    if (leader && this.distance(leader, now) === Distance.NEAR)
+      return undefined;
+    const layout = this.tables.get(table);
+    const inSync = layout?.inSync[layout.partition(options.routingKey)] ?? [];
+    const usable = inSync
+      .filter((s): s is Server => s !== undefined && s !== last)
+      .filter((s) => s.avoidUntil <= now && !this.isSilent(s, now));
+    return this.chooseNearest(usable, now);
   }
 
   private chooseAny(
@@ -182,14 +236,13 @@ export class ClusterMap {
     const usable = able.filter(isUsable);
     // A fenced server may be frozen.
     const unfenced = usable.filter((s) => !forItems || !s.isFenced);
-    let choices = firstNonEmpty(unfenced, usable);
+    const heard = unfenced.filter((s) => !this.isSilent(s, now));
+    let choices = firstNonEmpty(heard, unfenced, usable);
     if (able.some(isAvoided)) {
       const proven = choices.filter((s) => s.hasResponded);
       choices = firstNonEmpty(proven, spare.filter(isUsable), choices);
     }
-    if (choices.length > 0) {
-      return choices[Math.floor(Math.random() * choices.length)]!;
-    }
+    if (choices.length > 0) return this.chooseNearest(choices, now)!;
     const rest = [...able, ...spare].sort((a, b) => a.failedAt - b.failedAt);
     return rest.find((s) => !isAvoided(s)) ?? rest[0]!;
   }
@@ -206,8 +259,11 @@ function readTables(
     byId.set(table.id, layout);
     byName.set(table.name, layout);
   }
-  for (const { table, partition, leader } of document.partitions) {
-    byId.get(table)!.leaders[partition] = servers.get(leader);
+  for (const { table, partition, leader, isr } of document.partitions) {
+    const layout = byId.get(table)!;
+    layout.leaders[partition] = servers.get(leader);
+    if (document.far_zones)
+      layout.inSync[partition] = isr.map((id: string) => servers.get(id));
   }
   for (const layout of byId.values()) {
     if (new Set(layout.leaders).size === 1)

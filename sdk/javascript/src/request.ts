@@ -40,6 +40,8 @@ export interface RequestOptions {
   body?: Data;
   /** The partition key; undefined if any storage server will do. */
   routingKey?: Key;
+  /** A replica may answer, even if it is not the leader. */
+  anyReplica?: boolean;
   /** The table that has the partition key, if the path names none. */
   table?: string;
   /** It changes no data, although it is a POST. */
@@ -98,7 +100,16 @@ export class Request {
   /** Whether an attempt may be given up for one at another server. */
   get mayBeAbandoned(): boolean {
     const { routingKey, wait } = this.options;
+    if (this.table !== undefined && !this.isWrite) return true;
     return this.repeatable && (routingKey !== undefined || !!wait);
+  }
+
+  /** Whether a late response suggests that the partition will get a new
+   * leader. */
+  waitsForLeader(isDirect: boolean): boolean {
+    const { routingKey, wait, anyReplica } = this.options;
+    if (wait || routingKey === undefined) return false;
+    return isDirect || !anyReplica;
   }
 
   /** Returns the path of an attempt for which the server may wait `ms`. */

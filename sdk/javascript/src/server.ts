@@ -4,6 +4,7 @@
 import { InvalidRequest } from './errors.js';
 import type { Reply } from './reply.js';
 import { Slots } from './slots.js';
+import type { Zone } from './zones.js';
 
 const AVOID_MS = 1000;
 /** For what is unlikely to change: an advertised address that cannot be reached
@@ -35,6 +36,8 @@ export class Server {
   isListed = false;
   /** According to the map, so it leads nothing. */
   isFenced = false;
+  /** Only if the cluster has several. */
+  zone?: Zone;
   isMetadata = false;
   isStorage = false;
   hasNoMap = false;
@@ -46,7 +49,8 @@ export class Server {
   constructor(readonly url: string) {}
 
   /** Notes how an attempt has ended. */
-  record(reply: Reply, now: number): void {
+  record(reply: Reply, began: number, now: number, isRead: boolean): void {
+    this.zone?.record(reply, began, now, isRead);
     if (reply.isUnreachable) {
       const isUnroutable =
         reply.timedOut && !this.isGiven && !this.hasResponded;

@@ -153,8 +153,10 @@ export class Session {
       if (scope.reason || now() >= deadline) {
         return notSent(call, 'no response in time');
       }
+      const began = now();
+      const isRead = !request.isWrite && !request.options.wait;
       const reply = await this.send(call, route);
-      if (!reply.superseded) route.server.record(reply, now());
+      if (!reply.superseded) route.server.record(reply, began, now(), isRead);
       return reply;
     } finally {
       if (needsSlot) route.server.slots.release();
@@ -175,7 +177,8 @@ export class Session {
     const isSuperseded = () => {
       superseded =
         this.map.version !== version && (findLeader() ?? leader) !== leader;
-      if (isLongPoll) superseded ||= this.hasFailed(server, began, fencings);
+      if (!request.waitsForLeader(direct))
+        superseded ||= this.hasFailed(server, began, fencings);
       else if (!superseded) this.loader.check(server);
       return superseded;
     };
@@ -195,7 +198,7 @@ export class Session {
     return reply;
   }
 
-  /** Whether a long poll waits in vain; see "Failover" in protocol.md. */
+  /** Whether an attempt waits in vain; see "Failover" in protocol.md. */
   private hasFailed(server: Server, since: number, fencings: number): boolean {
     if (this.map.servers.size === 1) return false;
     this.loader.listen();

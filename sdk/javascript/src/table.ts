@@ -590,6 +590,8 @@ export class Table<T = any, I extends string = string> {
       headers: itemHeaders(operation, unless),
       body: operation.body,
       routingKey: operation.routingKey,
+      anyReplica:
+        this.options.read === 'any' && kind === 'get' && !wait && !envelope,
       keyed: kind !== 'get',
       key,
       wait,

@@ -7,7 +7,7 @@ from __future__ import annotations
 import json
 import logging
 import time
-from typing import List, Optional
+from typing import List, Optional, Tuple
 
 from ._map import ClusterMap
 from ._pool import CHECK_SECONDS, Pool
@@ -20,6 +20,7 @@ from ._token import Token
 RESPONSE_SECONDS_MAX = 3.0
 # For a newer map, while there is another server to ask.
 QUICK_RESPONSE_SECONDS_MAX = 0.5
+FAR_RESPONSE_SECONDS_MAX = 1.0  # the same in a zone that may be far
 WAIT_SECONDS_MAX = 0.2  # for a newer map; short, so that a silent server is noticed
 LISTEN_SECONDS = 1.0  # how often a client with long polls asks for a newer map
 LOOK_SECONDS = 0.005  # how often calls look for the first map, while one fetches it
@@ -117,11 +118,15 @@ class MapLoader:
             ]
             if not candidates:
                 break
-            server = min(candidates, key=lambda one: one is not self._map.source)
+            server = min(candidates, key=lambda one: self._rank(one, now))
             asked.append(server)
             limit = deadline
             if self._map.version != 0 and len(candidates) > 1:
-                limit = min(deadline, now + wait + QUICK_RESPONSE_SECONDS_MAX)
+                is_far = self._map.may_be_far(server)
+                most = (
+                    FAR_RESPONSE_SECONDS_MAX if is_far else QUICK_RESPONSE_SECONDS_MAX
+                )
+                limit = min(deadline, now + wait + most)
             try:
                 if await self._ask(server, wait, limit):
                     return server
@@ -129,15 +134,26 @@ class MapLoader:
                 logger.debug("%s returned no map: %r", server.url, error)
         return None
 
+    def _rank(self, server: Server, now: float) -> Tuple[bool, bool, bool, float]:
+        """The server with the lowest rank is asked first."""
+        is_silent = self._map.is_silent(server, now)
+        is_other = server is not self._map.source
+        return is_silent, self._map.may_be_far(server), is_other, server.failed_at
+
     async def _ask(self, server: Server, wait: float, deadline: float) -> bool:
         path = "/v1/metadata"
         if self._map.version != 0:
             path += f"?after={self._map.version}&wait={wait * 1000:.0f}ms"
+        began = time.monotonic()
         reply = await self._get(server, path, wait, deadline)
+        ended = time.monotonic()
         if reply.status == 200:
             self._map.update(json.loads(reply.body), server)
             self._budget.refill()
-        elif reply.status in (404, 421) and reply.code != NO_PROBLEM_DOCUMENT:
+        zone = server.zone  # the first map has only just named it
+        if zone is not None and not reply.is_unreachable:
+            zone.record(reply, began, ended, is_read=False)
+        if reply.status in (404, 421) and reply.code != NO_PROBLEM_DOCUMENT:
             # A storage server: its response or its settings name a metadata server.
             server.has_no_map = True
             if self._map.learn(reply.problem.get("leader")) is None:
@@ -155,8 +171,9 @@ class MapLoader:
         self, server: Server, path: str, wait: float, deadline: float
     ) -> Reply:
         request = Request("GET", path).encode(server.authority, self._token.header(), 0)
-        limit = time.monotonic() + wait + RESPONSE_SECONDS_MAX
+        began = time.monotonic()
+        limit = began + wait + RESPONSE_SECONDS_MAX
         reply = await self._pool.exchange(server, request, min(deadline, limit))
         if reply.is_unreachable:
-            server.record(reply, time.monotonic())
+            server.record(reply, began, time.monotonic(), is_read=False)
         return reply

@@ -12,6 +12,7 @@ from . import _hashing
 from ._errors import InvalidRequest
 from ._request import Request
 from ._server import Server, normalize_endpoint
+from ._zones import Distance, Zone
 
 
 class TableLayout:
@@ -26,6 +27,8 @@ class TableLayout:
         self.ttl_ms = int(table.get("ttl_ms", 0))
         self.evicts = table.get("when_full") == "evict"
         self.leaders: List[Optional[Server]] = [None] * self.count
+        # The replicas in sync of each partition, if zones are far apart.
+        self.in_sync: Dict[Optional[int], List[Optional[Server]]] = {}
         # Set if all partitions have the same leader, which saves hashing.
         self.only_leader: Optional[Server] = None
         is_jump = how.get("algorithm") == "jump-xxh3-64"
@@ -59,6 +62,8 @@ class ClusterMap:
         self.source: Optional[Server] = None
         self.tables: Dict[Optional[str], TableLayout] = {}
         self.servers: Dict[str, Server] = {}
+        self._zones: Dict[str, Zone] = {}
+        self._has_far_zones = False
         self._cluster_id = ""
         self._https_only = any("https://" in endpoint for endpoint in endpoints)
         if not endpoints:
@@ -99,8 +104,17 @@ class ClusterMap:
             for one in members + nodes
         }
         layouts = {table["id"]: TableLayout(table) for table in document["tables"]}
+        racks = {by_id[one["id"]]: one.get("rack") for one in members + nodes}
+        zones = {
+            name: self._zones.get(name) or Zone() for name in racks.values() if name
+        }
+        self._zones = zones if len(zones) > 1 else {}
+        self._has_far_zones = document.get("far_zones") is True
         for one in document["partitions"]:
-            layouts[one["table"]].leaders[one["partition"]] = by_id.get(one["leader"])
+            layout = layouts[one["table"]]
+            layout.leaders[one["partition"]] = by_id.get(one["leader"])
+            if self._has_far_zones:
+                layout.in_sync[one["partition"]] = [by_id.get(i) for i in one["isr"]]
         for layout in layouts.values():
             if len(set(layout.leaders)) == 1:
                 layout.only_leader = layout.leaders[0]
@@ -110,6 +124,7 @@ class ClusterMap:
         for server in list(self.servers.values()):
             self.fencings += server in fenced and not server.is_fenced
             server.is_fenced = server in fenced
+            server.zone = self._zones.get(racks.get(server) or "")
             server.is_storage = server in storage
             server.is_listed = server in storage or server in metadata
             server.is_metadata |= server in metadata or server is source
@@ -138,9 +153,49 @@ class ClusterMap:
             first = None if self.source is last else self.source
         else:
             first = self.leader(request.table, request.routing_key)
+        if request.any_replica and self._has_far_zones:
+            replica = self._choose_replica(request, first, last, now)
+            if replica is not None:
+                return replica, False
         if first is not None and first.avoid_until <= now:
             return first, request.table is not None
         return self._choose_any(request.table is not None, last, now), False
+
+    def is_silent(self, server: Server, now: float) -> bool:
+        return self._distance(server, now) == Distance.SILENT
+
+    def may_be_far(self, server: Server) -> bool:
+        zone = server.zone
+        return self._has_far_zones and not (zone is not None and zone.is_near)
+
+    def _distance(self, server: Server, now: float) -> Distance:
+        zone, source = server.zone, self.source
+        if zone is not None and (server.is_fenced or zone.silent_until > now):
+            return Distance.SILENT
+        if zone is None or not self._has_far_zones:
+            return Distance.UNKNOWN
+        return zone.distance(source is not None and source.zone is zone)
+
+    def _choose_nearest(self, servers: List[Server], now: float) -> Server:
+        return min(servers, key=lambda s: (self._distance(s, now), random.random()))
+
+    def _choose_replica(
+        self,
+        request: Request,
+        leader: Optional[Server],
+        last: Optional[Server],
+        now: float,
+    ) -> Optional[Server]:
+        """Returns None if no replica is a better choice than the leader."""
+        if leader is not None and self._distance(leader, now) == Distance.NEAR:
+            return None
+        layout = self.tables.get(request.table)
+        if layout is None:
+            return None
+        in_sync = layout.in_sync.get(layout.partition(request.routing_key), [])
+        usable = [s for s in in_sync if s and s.avoid_until <= now and s is not last]
+        usable = [s for s in usable if not self.is_silent(s, now)]
+        return self._choose_nearest(usable, now) if usable else None
 
     def _choose_any(
         self, for_items: bool, last: Optional[Server], now: float
@@ -162,9 +217,11 @@ class ClusterMap:
         choices = usable(able)
         if for_items:  # a fenced server may be frozen
             choices = [s for s in choices if not s.is_fenced] or choices
+        heard = [s for s in choices if not self.is_silent(s, now)]
+        choices = heard or choices
         if any(s.avoid_until > now for s in able):
             proven = [s for s in choices if s.has_responded]
             choices = proven or usable(spare) or choices
         if choices:
-            return random.choice(choices)
+            return self._choose_nearest(choices, now)
         return min(able + spare, key=lambda s: (s.avoid_until > now, s.failed_at))

@@ -46,6 +46,7 @@ class Request:
     name         what errors call it, instead of its verb and path
     has_slot     it belongs to a function, whose slot covers all its requests
     queues_for   seconds that it may wait for its items, in addition to its timeouts
+    any_replica  a replica may answer, even if it is not the leader
     final_code   the code of an error that must not be retried, although it is temporary
     """
 
@@ -54,6 +55,7 @@ class Request:
     name = ""
     has_slot = False
     queues_for = 0.0
+    any_replica = False
     final_code: Optional[str] = None
 
     def __init__(
@@ -98,7 +100,15 @@ class Request:
     @property
     def may_be_abandoned(self) -> bool:
         """Whether an attempt may be given up for one at another server."""
+        if self.table is not None and not self.is_write:
+            return True
         return self.repeatable and (self.routing_key is not None or self.wait > 0)
+
+    def waits_for_leader(self, is_direct: bool) -> bool:
+        """Whether a late response suggests that the partition will get a new leader."""
+        if self.wait or self.routing_key is None:
+            return False
+        return is_direct or not self.any_replica
 
     def add_header(self, name: str, value: Optional[str]) -> None:
         if value is not None:

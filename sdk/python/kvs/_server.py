@@ -4,11 +4,12 @@
 from __future__ import annotations
 
 import re
-from typing import Tuple
+from typing import Optional, Tuple
 from urllib.parse import urlsplit
 
 from ._errors import InvalidRequest
 from ._reply import Reply
+from ._zones import Zone
 
 AVOID_SECONDS = 1.0
 # For what is unlikely to change: an advertised address that cannot be reached from
@@ -44,6 +45,7 @@ class Server:
         self.is_given = False  # one of the endpoints of `connect`
         self.is_listed = False  # the map has this address
         self.is_fenced = False  # according to the map, so it leads nothing
+        self.zone: Optional[Zone] = None  # only if the cluster has several
         self.is_metadata = False
         self.is_storage = False
         self.has_no_map = False
@@ -62,8 +64,11 @@ class Server:
         unready = self._unready
         return unready.index(address) if address in unready else -1
 
-    def record(self, reply: Reply, now: float) -> None:
+    def record(self, reply: Reply, began: float, now: float, is_read: bool) -> None:
         """Notes how an attempt has ended."""
+        zone = self.zone
+        if zone is not None:
+            zone.record(reply, began, now, is_read)
         if not reply.is_unreachable:
             self.has_responded = True
             self.avoid_until = 0.0

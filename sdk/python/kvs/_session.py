@@ -179,11 +179,12 @@ class Session:
             limit = min(deadline, now + wait + try_timeout)
             leader = server if is_direct else self.map.leader_of(request)
             fencings = self.map.fencings
+            waits_for_leader = request.waits_for_leader(is_direct)
             is_superseded = False
 
             async def check() -> bool:
                 nonlocal is_superseded
-                if request.wait:
+                if not waits_for_leader:
                     is_superseded = self._has_failed(server, now, fencings)
                 else:
                     await self._loader.check(server, limit)
@@ -201,14 +202,15 @@ class Session:
             )
             reply.superseded = is_superseded and reply.timed_out
             if not reply.superseded:
-                server.record(reply, time.monotonic())
+                is_read = not request.is_write and not request.wait
+                server.record(reply, now, time.monotonic(), is_read)
             return server, reply
         finally:
             if needs_slot:
                 self.pool.release(server)
 
     def _has_failed(self, server: Server, since: float, fencings: int) -> bool:
-        """Whether a long poll waits in vain; see "Failover" in protocol.md."""
+        """Whether an attempt waits in vain; see "Failover" in protocol.md."""
         if len(self.map.servers) == 1:
             return False
         self._loader.listen()

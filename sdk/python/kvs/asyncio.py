@@ -948,6 +948,7 @@ class Table(Generic[V]):
             wait=wait,
             parse=None if operation.kind == "delete" else parse,
         )
+        request.any_replica = self._read == "any" and is_get and not (wait or envelope)
         unless = "*" if members.get("if_absent") else unless
         request.add_header("If-None-Match", _entity_tag(unless))
         request.add_header("If-Match", _entity_tag(members.get("if_version")))

@@ -254,7 +254,8 @@ public final class Client implements AutoCloseable {
 
     @Override
     public String toString() {
-        return "kvs client of " + String.join(", ", session.map.servers.keySet());
+        var urls = session.map.servers().stream().map(server -> server.url).toList();
+        return "kvs client of " + String.join(", ", urls);
     }
 
     private static List<Map<String, Object>> defineIndexes(Map<?, ?> indexes, Map<?, ?> unique) {

@@ -2,24 +2,30 @@
 package kvs.client;
 
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Predicate;
+import kvs.client.Zone.Distance;
 
 /** Which servers there are, which of them leads each partition, and which one to ask. No I/O. */
 final class ClusterMap {
     /**
      * The partitions of a table, and its default time to live. Without a seed, only servers can
-     * hash. {@code roots} is the number of its partitions before the first split.
+     * hash. {@code roots} is the number of its partitions before the first split. {@code inSync}
+     * has the replicas in sync of each partition, if zones are far apart.
      */
-    record Layout(Server[] leaders, int roots, Long seed, long ttlMs, boolean evicts) {
-        static final Layout UNKNOWN = new Layout(null, 0, null, 0, false);
+    record Layout(Server[] leaders, Map<Integer, List<Server>> inSync, int roots, Long seed,
+            long ttlMs, boolean evicts) {
+        static final Layout UNKNOWN = new Layout(null, Map.of(), 0, null, 0, false);
 
         /** Returns the partition of a key, or -1 if only servers can tell. */
         int partition(byte[] routingKey) {
@@ -55,11 +61,14 @@ final class ClusterMap {
     /** A server to ask. If direct, it must lead the partition, or else refuse. */
     record Route(Server server, boolean isDirect, long mapVersion) {}
 
-    final Map<String, Server> servers = new ConcurrentHashMap<>();
     volatile long version; // 0 until there is a map
     volatile long fencings; // how often a map has declared another server as failed
     volatile Server source; // the server that returned the map
     private volatile Map<String, Layout> tables = new HashMap<>();
+    private final Map<String, Server> byUrl = new ConcurrentHashMap<>();
+    private final List<Server> servers = new CopyOnWriteArrayList<>();
+    private Map<Object, Zone> zones = new HashMap<>(); // empty unless there are several
+    private volatile boolean hasFarZones;
     private final boolean httpsOnly;
     private String clusterId = "";
 
@@ -78,6 +87,11 @@ final class ClusterMap {
         }
     }
 
+    /** Returns all servers, beginning with the endpoints in the order that they were given in. */
+    List<Server> servers() {
+        return servers;
+    }
+
     Layout layout(String table) {
         return tables.getOrDefault(table, Layout.UNKNOWN);
     }
@@ -88,7 +102,10 @@ final class ClusterMap {
         if (server == null || httpsOnly && !server.usesTls) {
             return null;
         }
-        return servers.computeIfAbsent(server.url, url -> server);
+        return byUrl.computeIfAbsent(server.url, url -> {
+            servers.add(server);
+            return server;
+        });
     }
 
     /**
@@ -109,8 +126,14 @@ final class ClusterMap {
                 && members.get(0).get("id").equals(nodes.get(0).get("id"));
         Map<Object, Server> metadata = readServers(members, isAlone ? from : null);
         Map<Object, Server> storage = readServers(nodes, isAlone ? from : null);
-        tables = readTables(document, storage);
-        for (Server server : servers.values()) {
+        Map<Server, Object> racks = new HashMap<>();
+        members.forEach(member -> racks.put(metadata.get(member.get("id")), member.get("rack")));
+        nodes.forEach(node -> racks.put(storage.get(node.get("id")), node.get("rack")));
+        hasFarZones = Boolean.TRUE.equals(document.get("far_zones"));
+        tables = readTables(document, storage, hasFarZones);
+        zones = readZones(racks.values());
+        for (Server server : servers) {
+            server.zone = zones.get(racks.get(server));
             boolean wasFenced = server.isFenced;
             server.isFenced = nodes.stream().anyMatch(node
                     -> storage.get(node.get("id")) == server && "fenced".equals(node.get("state")));
@@ -135,14 +158,58 @@ final class ClusterMap {
         boolean forItems = request.table != null;
         long before = version; // another thread may be updating the map
         Server first = forItems ? leader(request) : source;
+        if (request.isForAnyReplica && hasFarZones) {
+            Server replica = chooseReplica(request, first, last, now);
+            if (replica != null) {
+                return new Route(replica, false, before);
+            }
+        }
         if (first != null && first.avoidUntil <= now && (forItems || first != last)) {
             return new Route(first, forItems, before);
         }
         return new Route(chooseAny(forItems, last, now), false, before);
     }
 
+    boolean isSilent(Server server, long now) {
+        return distance(server, now) == Distance.SILENT;
+    }
+
+    boolean mayBeFar(Server server) {
+        Zone zone = server.zone;
+        return hasFarZones && (zone == null || !zone.isNear);
+    }
+
+    private Distance distance(Server server, long now) {
+        Zone zone = server.zone;
+        Server from = source;
+        if (zone != null && (server.isFenced || zone.silentUntil > now)) {
+            return Distance.SILENT;
+        }
+        if (zone == null || !hasFarZones) {
+            return Distance.UNKNOWN;
+        }
+        return zone.distance(from != null && from.zone == zone);
+    }
+
+    private Server chooseNearest(List<Server> choices, long now) {
+        List<Server> shuffled = new ArrayList<>(choices);
+        Collections.shuffle(shuffled, ThreadLocalRandom.current());
+        return Collections.min(shuffled, Comparator.comparing(s -> distance(s, now)));
+    }
+
+    /** Returns null if no replica is a better choice than the leader. */
+    private Server chooseReplica(Request request, Server leader, Server last, long now) {
+        if (leader != null && distance(leader, now) == Distance.NEAR) {
+            return null;
+        }
+        Layout layout = layout(request.table);
+        var inSync = layout.inSync.getOrDefault(layout.partition(request.routingKey), List.of());
+        var usable = select(inSync, s -> s.avoidUntil <= now && s != last && !isSilent(s, now));
+        return usable.isEmpty() ? null : chooseNearest(usable, now);
+    }
+
     private Server chooseAny(boolean forItems, Server last, long now) {
-        List<Server> every = List.copyOf(servers.values());
+        List<Server> every = List.copyOf(servers);
         List<Server> listed = select(every, s -> forItems ? s.isStorage : s.isMetadata);
         // The advertised addresses may be unreachable from here, as with mapped ports.
         List<Server> unlisted = select(every, s -> s.isGiven && !s.isListed);
@@ -153,13 +220,14 @@ final class ClusterMap {
         List<Server> usable = select(able, isUsable);
         // A fenced server may be frozen.
         List<Server> unfenced = select(usable, s -> !forItems || !s.isFenced);
-        List<Server> choices = unfenced.isEmpty() ? usable : unfenced;
+        List<Server> heard = select(unfenced, s -> !isSilent(s, now));
+        List<Server> choices = firstNonEmpty(heard, unfenced, usable);
         if (able.stream().anyMatch(s -> s.avoidUntil > now)) {
             List<Server> proven = select(choices, s -> s.hasResponded);
             choices = firstNonEmpty(proven, select(spare, isUsable), choices);
         }
         if (!choices.isEmpty()) {
-            return choices.get(ThreadLocalRandom.current().nextInt(choices.size()));
+            return chooseNearest(choices, now);
         }
         List<Server> rest = new ArrayList<>(able);
         rest.addAll(spare);
@@ -181,8 +249,19 @@ final class ClusterMap {
         return byId;
     }
 
+    /** Returns the zones by name, or none if there is only one. Known zones are kept. */
+    private Map<Object, Zone> readZones(Collection<Object> racks) {
+        Map<Object, Zone> byName = new HashMap<>();
+        for (Object rack : racks) {
+            if (rack != null && !rack.equals("")) {
+                byName.put(rack, zones.getOrDefault(rack, new Zone()));
+            }
+        }
+        return byName.size() > 1 ? byName : new HashMap<>();
+    }
+
     private static Map<String, Layout> readTables(
-            Map<String, Object> document, Map<Object, Server> storage) {
+            Map<String, Object> document, Map<Object, Server> storage, boolean hasFarZones) {
         Map<Object, Layout> byId = new HashMap<>();
         Map<String, Layout> byName = new HashMap<>();
         for (Map<String, Object> table : Json.list(document.get("tables"))) {
@@ -194,13 +273,18 @@ final class ClusterMap {
             long ttlMs = (Long) table.getOrDefault("ttl_ms", 0L);
             boolean evicts = "evict".equals(table.get("when_full"));
             int roots = Math.toIntExact((Long) table.getOrDefault("roots", (long) leaders.length));
-            Layout layout = new Layout(leaders, roots, seed, ttlMs, evicts);
+            Layout layout = new Layout(leaders, new HashMap<>(), roots, seed, ttlMs, evicts);
             byId.put(table.get("id"), layout);
             byName.put((String) table.get("name"), layout);
         }
         for (Map<String, Object> partition : Json.list(document.get("partitions"))) {
             int number = Math.toIntExact((Long) partition.get("partition"));
-            byId.get(partition.get("table")).leaders[number] = storage.get(partition.get("leader"));
+            Layout layout = byId.get(partition.get("table"));
+            layout.leaders[number] = storage.get(partition.get("leader"));
+            if (hasFarZones) {
+                var inSync = ((List<?>) partition.get("isr")).stream().map(storage::get);
+                layout.inSync.put(number, inSync.filter(Objects::nonNull).toList());
+            }
         }
         return byName;
     }

@@ -2,6 +2,7 @@
 package kvs.client;
 
 import java.lang.System.Logger.Level;
+import java.util.Comparator;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -17,6 +18,7 @@ final class MapLoader {
     private static final long RESPONSE_MS_MAX = 3000;
     // For a newer map, while there is another server to ask.
     private static final long QUICK_RESPONSE_MS_MAX = 500;
+    private static final long FAR_RESPONSE_MS_MAX = 1000; // the same in a zone that may be far
     private static final long WAIT_MS_MAX = 200; // short, so that a silent server is noticed
     private static final long LISTEN_MS = 1000; // how often a client with long polls asks
     private static final long LOOK_MS = 5; // how often threads look for the first map
@@ -122,7 +124,7 @@ final class MapLoader {
             asked.add(server);
             long limit = deadline;
             if (map.version != 0 && nextServer(asked) != null) {
-                limit = Math.min(deadline, Clock.now() + wait + QUICK_RESPONSE_MS_MAX);
+                limit = Math.min(deadline, Clock.now() + wait + quickMs(server));
             }
             try {
                 if (ask(server, wait, limit)) {
@@ -136,25 +138,34 @@ final class MapLoader {
     }
 
     private Server nextServer(Set<Server> asked) {
-        Server next = null;
-        for (Server server : map.servers.values()) {
-            boolean mayHaveMap = (server.isMetadata || !server.isStorage) && !server.hasNoMap;
-            boolean isUsable = server.avoidUntil <= Clock.now() && !asked.contains(server);
-            if (mayHaveMap && isUsable && (next == null || server == map.source)) {
-                next = server;
-            }
-        }
-        return next;
+        long now = Clock.now();
+        Comparator<Server> silentLast = Comparator.comparing(s -> map.isSilent(s, now));
+        Comparator<Server> order = silentLast.thenComparing(map::mayBeFar)
+                                           .thenComparing(s -> s != map.source)
+                                           .thenComparingLong(s -> s.failedAt);
+        return map.servers()
+                .stream()
+                .filter(s -> (s.isMetadata || !s.isStorage) && !s.hasNoMap)
+                .filter(s -> s.avoidUntil <= now && !asked.contains(s))
+                .min(order)
+                .orElse(null);
+    }
+
+    private long quickMs(Server server) {
+        return map.mayBeFar(server) ? FAR_RESPONSE_MS_MAX : QUICK_RESPONSE_MS_MAX;
     }
 
     /** Returns whether the server has the map. */
     private boolean ask(Server server, long wait, long deadline) {
         String query = map.version == 0 ? "" : "?after=" + map.version + "&wait=" + wait + "ms";
+        long began = Clock.now();
         Reply reply = get(server, "/v1/metadata" + query, wait, deadline);
+        long ms = Clock.now() - began;
         boolean isRefusal = reply.status == 404 || reply.status == 421;
         if (reply.status == 200) {
             map.update(reply.json(), server);
             budget.refill();
+            server.record(reply, ms, false); // the first map has only just named its zone
         } else if (isRefusal && !reply.code().equals(Reply.NO_PROBLEM_DOCUMENT)) {
             // A storage server: its response or its settings name a metadata server.
             server.hasNoMap = true;
@@ -178,10 +189,11 @@ final class MapLoader {
 
     private Reply get(Server server, String path, long wait, long deadline) {
         Request request = new Request("GET", path);
-        long limit = Math.min(deadline, Clock.now() + wait + RESPONSE_MS_MAX);
+        long began = Clock.now();
+        long limit = Math.min(deadline, began + wait + RESPONSE_MS_MAX);
         Reply reply = pool.exchange(
                 server, request, request.encode(server, token.header(), 0), limit, null);
-        server.record(reply);
+        server.record(reply, Clock.now() - began, false);
         return reply;
     }
 }

@@ -26,6 +26,7 @@ final class Request {
     boolean isWrite;
     String table; // null for requests about the cluster, "" if the path does not name it
     byte[] routingKey; // the partition key; null if any storage server will do
+    boolean isForAnyReplica; // a replica may answer, even if it is not the leader
     boolean isKeyed; // it has an idempotency key, or gets one before the first attempt
     String key;
     String name; // what errors call it; null: its verb and path
@@ -108,7 +109,18 @@ final class Request {
 
     /** Whether an attempt may be given up for one at another server. */
     boolean mayBeAbandoned() {
+        if (table != null && !isWrite) {
+            return true;
+        }
         return isRepeatable() && (routingKey != null || waitMs > 0);
+    }
+
+    /** Whether a late response suggests that the partition will get a new leader. */
+    boolean waitsForLeader(boolean isDirect) {
+        if (waitMs > 0 || routingKey == null) {
+            return false;
+        }
+        return isDirect || !isForAnyReplica;
     }
 
     /** Returns the bytes of an attempt for which the server may wait {@code wait} ms. */

@@ -30,6 +30,7 @@ final class Server {
     volatile boolean isGiven; // one of the endpoints of Client.connect
     volatile boolean isListed; // the map has this address
     volatile boolean isFenced; // according to the map, so it leads nothing
+    volatile Zone zone; // null unless the cluster has several
     volatile boolean isMetadata;
     volatile boolean isStorage;
     volatile boolean hasNoMap;
@@ -94,8 +95,12 @@ final class Server {
         return addresses;
     }
 
-    /** Notes how an attempt has ended. */
-    void record(Reply reply) {
+    /** Notes how an attempt has ended, and how many ms it took. */
+    void record(Reply reply, long ms, boolean isRead) {
+        Zone own = zone;
+        if (own != null) {
+            own.record(reply, ms, isRead);
+        }
         if (reply.isUnreachable()) {
             boolean isUnroutable = reply.timedOut && !reply.sent && !isGiven && !hasResponded;
             failedAt = Clock.now();

@@ -167,7 +167,7 @@ final class Session {
         BooleanSupplier isSuperseded = request.mayBeAbandoned() ? watch(request, route) : null;
         Reply reply = pool.exchange(server, request, data, limit, isSuperseded);
         if (!reply.superseded) {
-            server.record(reply);
+            server.record(reply, Clock.now() - now, !request.isWrite && request.waitMs == 0);
         }
         return reply;
     }
@@ -184,7 +184,7 @@ final class Session {
             if (map.version != route.mapVersion() && current != null && current != leader) {
                 return true;
             }
-            if (request.waitMs > 0) {
+            if (!request.waitsForLeader(route.isDirect())) {
                 return hasFailed(route.server(), began, fencings);
             }
             loader.check(route.server());
@@ -192,9 +192,9 @@ final class Session {
         };
     }
 
-    /** Whether a long poll waits in vain; see "Failover" in protocol.md. */
+    /** Whether an attempt waits in vain; see "Failover" in protocol.md. */
     private boolean hasFailed(Server server, long since, long fencings) {
-        if (map.servers.size() == 1) {
+        if (map.servers().size() == 1) {
             return false;
         }
         loader.listen();

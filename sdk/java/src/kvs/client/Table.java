@@ -533,7 +533,9 @@ public final class Table {
     }
 
     private Optional<Item> get(Operation get) {
-        return makeItem(send(itemRequest(get, new Query())), get);
+        Request request = itemRequest(get, new Query());
+        request.isForAnyReplica = "any".equals(read);
+        return makeItem(send(request), get);
     }
 
     /** Returns null if the item does not exist. */
