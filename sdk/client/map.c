@@ -455,7 +455,7 @@ static int read_root(struct map *m, const json_t *root, struct server *from)
     }
     replace_tables(m, root, tables, count);
     m->version = version;
-    m->has_far_zones = json_is_true(json_object_get(root, "far_zones"));
+    m->has_far_zones = json_is_true(json_object_get(json_object_get(root, "settings"), "far"));
     (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", text_of(root, "cluster_id"));
     return 0;
 }

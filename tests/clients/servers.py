@@ -299,6 +299,7 @@ class Servers:
         if self.failed_over.is_set():
             leader = "b"
         zones = self.situation.get("zones", {})
+        is_far = bool(zones) and not self.situation.get("zones_are_near")
         servers = {
             name: {
                 "id": name,
@@ -338,7 +339,7 @@ class Servers:
             "json": {
                 "version": MAP_VERSION + self.failed_over.is_set(),
                 "cluster_id": "c",
-                "far_zones": bool(zones) and not self.situation.get("zones_are_near"),
+                "settings": {"far": is_far},
                 "members": [servers["c"]],
                 "nodes": [servers[name] for name in nodes],
                 "tables": [table],

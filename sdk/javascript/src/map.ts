@@ -153,7 +153,7 @@ export class ClusterMap {
     }
     this.tables = tables;
     this.zones = zones;
-    this.hasFarZones = document.far_zones === true;
+    this.hasFarZones = document.settings?.far === true;
     this.clusterId = clusterId;
     this.version = version;
   }
@@ -262,7 +262,7 @@ function readTables(
   for (const { table, partition, leader, isr } of document.partitions) {
     const layout = byId.get(table)!;
     layout.leaders[partition] = servers.get(leader);
-    if (document.far_zones)
+    if (document.settings?.far)
       layout.inSync[partition] = isr.map((id: string) => servers.get(id));
   }
   for (const layout of byId.values()) {

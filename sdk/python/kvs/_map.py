@@ -109,7 +109,7 @@ class ClusterMap:
             name: self._zones.get(name) or Zone() for name in racks.values() if name
         }
         self._zones = zones if len(zones) > 1 else {}
-        self._has_far_zones = document.get("far_zones") is True
+        self._has_far_zones = document.get("settings", {}).get("far") is True
         for one in document["partitions"]:
             layout = layouts[one["table"]]
             layout.leaders[one["partition"]] = by_id.get(one["leader"])

@@ -129,7 +129,8 @@ final class ClusterMap {
         Map<Server, Object> racks = new HashMap<>();
         members.forEach(member -> racks.put(metadata.get(member.get("id")), member.get("rack")));
         nodes.forEach(node -> racks.put(storage.get(node.get("id")), node.get("rack")));
-        hasFarZones = Boolean.TRUE.equals(document.get("far_zones"));
+        hasFarZones = document.get("settings") instanceof Map<?, ?> settings
+                && Boolean.TRUE.equals(settings.get("far"));
         tables = readTables(document, storage, hasFarZones);
         zones = readZones(racks.values());
         for (Server server : servers) {
