@@ -173,19 +173,91 @@ static void say_jobs(struct ctl *ctl, const json_t *cluster)
     }
 }
 
+/* Prints a sentence about the zones whose member can_be_lost has this value, if there are any. */
+static void say_zones_with(struct ctl *ctl, const json_t *zones, const json_t *value,
+                           const char *before)
+{
+    const char *names = "", *last = NULL;
+    const json_t *zone;
+    size_t i;
+
+    json_array_foreach(zones, i, zone)
+    {
+        if (!json_equal(json_object_get(zone, "can_be_lost"), value)) {
+            continue;
+        }
+        if (last != NULL) {
+            names = textf(ctl, "%s%s%s", names, *names == '\0' ? "" : ", ", last);
+        }
+        last = s_of(zone, "name");
+    }
+    if (last != NULL) {
+        tell(ctl, "%s zone %s%s%s.", before, names, *names == '\0' ? "" : " or ", last);
+    }
+}
+
+static void say_zones(struct ctl *ctl, const json_t *cluster)
+{
+    const json_t *zones = json_object_get(cluster, "zones");
+
+    say_zones_with(ctl, zones, json_true(), "The cluster would keep serving without");
+    say_zones_with(ctl, zones, json_false(), "The cluster would not keep serving without");
+    say_zones_with(ctl, zones, json_null(),
+                   "It is not known whether the cluster would keep serving without");
+}
+
+static void say_next(struct ctl *ctl, const json_t *s)
+{
+    (void)putchar('\n');
+    tell(ctl, "Next: %s: %s", s_of(s, "text"), has(s, "command") ? "run" : s_of(s, "advice"));
+    if (has(s, "command")) {
+        suggest(ctl, "%s", s_of(s, "command"));
+    }
+}
+
+/* Returns a new list with the risks of all zones. Those with the same next step become one. */
+static json_t *zone_risks(const json_t *cluster)
+{
+    json_t *all = json_array(), *risk;
+    const json_t *zone;
+    size_t i, k;
+
+    json_array_foreach(json_object_get(cluster, "zones"), i, zone)
+    {
+        json_array_foreach(json_object_get(zone, "risks"), k, risk)
+        {
+            const char *step = has(risk, "command") ? "command" : "advice";
+            json_t *same = find_in(all, step, s_of(risk, step));
+
+            if (same == NULL) {
+                (void)json_array_append_new(all, json_copy(risk));
+            } else {
+                (void)json_object_set_new(
+                    same, "text", json_sprintf("%s; %s", s_of(same, "text"), s_of(risk, "text")));
+            }
+        }
+    }
+    return all;
+}
+
+/* The risks of the zones replace the suggestions with the same codes, which say less. */
 static void say_suggestions(struct ctl *ctl, const json_t *cluster)
 {
+    json_t *risks = zone_risks(cluster);
     const json_t *s;
     size_t i;
 
+    json_array_foreach(risks, i, s)
+    {
+        say_next(ctl, s);
+    }
     json_array_foreach(json_object_get(cluster, "suggestions"), i, s)
     {
-        (void)putchar('\n');
-        tell(ctl, "Next: %s: %s", s_of(s, "text"), has(s, "command") ? "run" : s_of(s, "advice"));
-        if (has(s, "command")) {
-            suggest(ctl, "%s", s_of(s, "command"));
+        if (find_in(risks, "code", s_of(s, "code")) == NULL) {
+            say_next(ctl, s);
         }
     }
+    json_decref(risks);
 }
 
 static enum outcome status_run(struct ctl *ctl)
@@ -212,6 +284,7 @@ static enum outcome status_run(struct ctl *ctl)
         put_one(ctl, cluster, "status");
     } else if (well) {
         say_well(ctl, cluster, map, quorum);
+        say_zones(ctl, cluster);
         say_jobs(ctl, cluster);
         say_suggestions(ctl, cluster);
     } else if (t.count == 0) {
@@ -219,6 +292,11 @@ static enum outcome status_run(struct ctl *ctl)
                      troubles_headline(ctl, cluster, &t));
     } else {
         say_trouble(ctl, cluster, &t);
+    }
+    if (for_people(ctl) && strcmp(s_of(cluster, "status"), "degraded") == 0 &&
+        has(cluster, "zones")) {
+        (void)putchar('\n');
+        say_zones(ctl, cluster);
     }
     return well ? DONE : TROUBLE;
 }

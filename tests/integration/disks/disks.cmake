@@ -2,6 +2,10 @@
 # Disks that lose or change what was synced, and clocks that are wrong.
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
   kvs_scripts(fullest.py losses.py merges.py procedures.py salvage.py clocks.py placement.py idle.py splits.py TIMEOUT 600)
+  kvs_scripts(zones.py ARGS three_zones)
+  add_test(NAME disks_two_zones
+    COMMAND ${KVS_PYTHON} -B ${KVS_AREA_DIR}/zones.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} two_zones)
+  set_tests_properties(disks_two_zones PROPERTIES LABELS "integration;long" TIMEOUT 600)
   kvs_scripts(renames.py keys.py LABELS threads TIMEOUT 600)
   # disks_encrypted(NAME LABELS SCRIPT [ARG..]): the script once more, with keys.
   function(disks_encrypted name labels script)

@@ -7,7 +7,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import harness
-from harness import RAFT, WAIT_S, WAL, Server, filled, kill, kvsctl, named, until  # noqa: F401
+from harness import RAFT, WAIT_S, WAL, Process, Server, filled, kill, kvsctl, named, until  # noqa: F401
 from ports import reserve  # noqa: F401
 
 

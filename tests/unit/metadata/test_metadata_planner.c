@@ -569,6 +569,82 @@ static void test_planner__large_cluster__copies_only_to_the_new_server(void **st
     metadata_world_fini(&l.w);
 }
 
+/* A server for each letter of `zones`, and a table with six partitions. */
+static void zones_begin(struct metadata_world *w, const char *zones, int factor, int min_isr)
+{
+    metadata_world_init(w);
+    for (uint32_t i = 0; zones[i] != '\0'; i++) {
+        assert_int_equal(metadata_start(w, metadata_name(i), (char[]){zones[i], '\0'}, 0), 0);
+    }
+    metadata_table(w, factor, min_isr, "\"partitions\":6");
+}
+
+/* The table gets the least that lets it outlast the first zone, and every other one, too. */
+static void test_zones__loss__has_the_smallest_remedy(void **state)
+{
+    static const struct {
+        const char *zones;
+        int factor, min_isr;
+        enum remedy remedy;
+        uint32_t factor_needed;
+    } CASES[] = {
+        {"xyz", 3, 2, REMEDY_NONE, 0},        {"xxyy", 4, 2, REMEDY_NONE, 0},
+        {"xy", 2, 1, REMEDY_NONE, 0},         {"xyz", 1, 1, REMEDY_REPLICAS, 3},
+        {"xyz", 2, 2, REMEDY_REPLICAS, 3},    {"xxyy", 3, 2, REMEDY_REPLICAS, 4},
+        {"xxyyzz", 3, 3, REMEDY_REPLICAS, 5}, {"xxxyyy", 5, 3, REMEDY_REPLICAS, 6},
+        {"xy", 2, 2, REMEDY_SERVERS, 0},      {"xxxy", 3, 2, REMEDY_SERVERS, 0},
+        {"xyz", 3, 3, REMEDY_SERVERS, 0},
+    };
+    static struct zone_loss losses[META_NODE_MAX + 1];
+    static struct metadata_world w;
+
+    (void)state;
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(CASES); i++) {
+        zones_begin(&w, CASES[i].zones, CASES[i].factor, CASES[i].min_isr);
+        zones_losses(&w.s, losses);
+        assert_int_equal(losses[0].remedy, CASES[i].remedy);
+        assert_int_equal(losses[0].factor, CASES[i].factor_needed);
+        assert_int_equal(losses[0].stopped > 0, CASES[i].remedy != REMEDY_NONE);
+        metadata_world_fini(&w);
+    }
+}
+
+static void test_zones__further_zone__needs_a_balance(void **state)
+{
+    static struct zone_loss losses[META_NODE_MAX + 1];
+    static struct metadata_world w;
+
+    (void)state;
+    zones_begin(&w, "xxy", 3, 2);
+    assert_int_equal(metadata_start(&w, "d", "z", 0), 0);
+    zones_losses(&w.s, losses);
+    assert_int_equal(losses[0].remedy, REMEDY_BALANCE);
+    assert_int_equal(losses[0].stopped, 6);
+    assert_int_equal(losses[1].stopped + losses[2].stopped + losses[3].stopped, 0);
+    metadata_world_fini(&w);
+}
+
+/* With one zone down, the others are needed. With two down, no further loss is harmless. */
+static void test_zones__servers_down__need_patience(void **state)
+{
+    static struct zone_loss losses[META_NODE_MAX + 1];
+    static struct metadata_world w;
+
+    (void)state;
+    zones_begin(&w, "xyz", 3, 2);
+    assert_int_equal(metadata_fence(&w, "c"), 0);
+    zones_losses(&w.s, losses);
+    assert_int_equal(losses[0].remedy, REMEDY_PATIENCE);
+    assert_int_equal(losses[1].stopped, 6);
+    assert_int_equal(losses[2].stopped + losses[3].stopped, 0);
+    assert_int_equal(metadata_fence(&w, "b"), 0);
+    zones_losses(&w.s, losses);
+    for (uint32_t zone = 0; zone <= 3; zone++) {
+        assert_int_equal(losses[zone].stopped, 6);
+    }
+    metadata_world_fini(&w);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -578,6 +654,9 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_planner__new_table_on_equal_servers__forms_groups_of_replicas),
         cmocka_unit_test(test_planner__receiver_is_lost__planned_anew_where_there_is_room),
         cmocka_unit_test(test_planner__large_cluster__copies_only_to_the_new_server),
+        cmocka_unit_test(test_zones__loss__has_the_smallest_remedy),
+        cmocka_unit_test(test_zones__further_zone__needs_a_balance),
+        cmocka_unit_test(test_zones__servers_down__need_patience),
     };
 
     seed_count = argc > 1 ? strtoull(argv[1], NULL, 10) : seed_count;

@@ -137,6 +137,27 @@ struct exposure {
 };
 
 struct exposure zones_exposure(const struct meta_state *s);
+
+/* What would let a partition outlast the loss of a zone. A later one takes more. */
+enum remedy {
+    REMEDY_NONE,     /* it does already */
+    REMEDY_PATIENCE, /* its replicas are in the right places, but not all of them are in sync */
+    REMEDY_BALANCE,
+    REMEDY_REPLICAS, /* a higher replication factor */
+    REMEDY_SERVERS,
+};
+
+/* What the loss of one zone would do to the partitions now. */
+struct zone_loss {
+    uint32_t stopped;               /* partitions that would refuse writes */
+    enum remedy remedy;             /* the greatest that any of them needs */
+    const struct meta_table *table; /* the first that needs it; NULL if it is at most patience */
+    uint32_t factor, min_isr;       /* what that table should have, from REMEDY_REPLICAS on */
+};
+
+/* Fills in one loss for each zone of zones_number, and after these one for all zones that have no
+ * storage servers. */
+void zones_losses(const struct meta_state *s, struct zone_loss ret[META_NODE_MAX + 1]);
 /* Whether a third of the servers are down, or all of a zone that has several. That is more likely
  * to pass than to last, and the others would hardly have room. */
 int zones_in_outage(const struct meta_state *s);

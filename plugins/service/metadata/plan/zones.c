@@ -64,6 +64,125 @@ struct exposure zones_exposure(const struct meta_state *s)
     return e;
 }
 
+/* ---- the loss of each zone ------------------------------------------------------------------- */
+
+struct geography {
+    uint32_t zone_count;
+    uint16_t zones[META_NODE_MAX]; /* by slot */
+    uint16_t sizes[META_NODE_MAX]; /* by zone: its storage servers */
+};
+
+static uint32_t count_outside(const struct geography *g, const uint16_t *slots, uint8_t count,
+                              uint32_t zone)
+{
+    uint32_t n = 0;
+
+    for (uint8_t i = 0; i < count; i++) {
+        n += g->zones[slots[i]] != zone;
+    }
+    return n;
+}
+
+/* The lowest replication factor that leaves min_isr replicas outside of any one zone when they are
+ * spread evenly; 0: there are too few servers for that. */
+static uint32_t factor_needed(const struct geography *g, uint32_t min_isr)
+{
+    for (uint32_t most = 1; most + min_isr <= META_REPLICA_MAX; most++) {
+        uint32_t room = 0;
+
+        for (uint32_t z = 0; z < g->zone_count; z++) {
+            room += g->sizes[z] < most ? g->sizes[z] : most;
+        }
+        if (room >= most + min_isr) {
+            return most + min_isr;
+        }
+    }
+    return 0;
+}
+
+/* The remedy for those partitions of a table that have too many replicas in one zone. */
+static struct zone_loss table_remedy(const struct geography *g, const struct meta_table *t)
+{
+    uint32_t factor = factor_needed(g, t->spec.min_isr);
+    /* A table that gets further replicas also gets the default minimum, unless it asks for more. */
+    uint32_t min_isr = t->spec.min_isr > 2 ? t->spec.min_isr : 2;
+
+    if (factor != 0 && factor <= t->spec.replication_factor) {
+        return (struct zone_loss){.remedy = REMEDY_BALANCE, .table = t};
+    }
+    factor = factor_needed(g, min_isr);
+    return (struct zone_loss){.remedy = factor == 0 ? REMEDY_SERVERS : REMEDY_REPLICAS,
+                              .table = t,
+                              .factor = factor,
+                              .min_isr = min_isr};
+}
+
+static void loss_add(struct zone_loss *loss, struct zone_loss more)
+{
+    uint32_t stopped = loss->stopped + more.stopped;
+
+    if (more.remedy > loss->remedy) {
+        *loss = more;
+    }
+    loss->stopped = stopped;
+}
+
+/* Adds a partition that accepts writes to the losses of the zones that it needs. */
+static void partition_weigh(const struct geography *g, const struct meta_partition *p,
+                            uint32_t min_isr, struct zone_loss crowded, struct zone_loss *losses)
+{
+    const struct slots isr = state_slots_in(p, IN_ISR);
+    const uint16_t *final = p->target_count > 0 ? p->target : p->replicas;
+
+    for (uint8_t i = 0; i < isr.count; i++) {
+        uint32_t zone = g->zones[isr.at[i]];
+        struct zone_loss one = {.remedy = REMEDY_PATIENCE};
+
+        if (count_outside(g, isr.at, i, zone) < i) {
+            continue; /* an earlier replica is in this zone */
+        }
+        if (count_outside(g, isr.at, isr.count, zone) >= min_isr) {
+            continue;
+        }
+        if (count_outside(g, final, state_final_count(p), zone) < min_isr) {
+            one = crowded;
+        }
+        one.stopped = 1;
+        loss_add(&losses[zone], one);
+    }
+}
+
+void zones_losses(const struct meta_state *s, struct zone_loss ret[META_NODE_MAX + 1])
+{
+    struct geography g = {0};
+    struct zone_loss already = {.remedy = REMEDY_PATIENCE};
+
+    g.zone_count = zones_number(s, g.zones);
+    memset(ret, 0, (g.zone_count + 1) * sizeof *ret);
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (s->nodes[i].state != NODE_REMOVED) {
+            g.sizes[g.zones[i]]++;
+        }
+    }
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        const struct meta_table *t = s->tables[k];
+        struct zone_loss crowded = table_remedy(&g, t);
+
+        for (uint32_t i = 0; i < t->spec.partitions && !state_is_copy(t); i++) {
+            if (state_count_in(&t->partitions[i], IN_ISR) < t->spec.min_isr) {
+                already.stopped++;
+            } else {
+                partition_weigh(&g, &t->partitions[i], t->spec.min_isr, crowded, ret);
+            }
+        }
+    }
+    for (uint32_t z = 0; z <= g.zone_count && already.stopped > 0; z++) {
+        loss_add(&ret[z], already);
+    }
+}
+
+/* ---- outages --------------------------------------------------------------------------------- */
+
 int zones_in_outage(const struct meta_state *s)
 {
     uint16_t zones[META_NODE_MAX], up[META_NODE_MAX] = {0}, down[META_NODE_MAX] = {0};
