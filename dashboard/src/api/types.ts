@@ -53,6 +53,25 @@ export interface Reason {
   waits_for?: string; // the partition that decides the transaction which holds items of the table
 }
 
+export interface Suggestion {
+  code: string;
+  text: string;
+  advice?: string;
+  command?: string;
+}
+
+export interface ZoneOutlook {
+  name: string;
+  can_be_lost: boolean | null; // null: that depends on voters whose zone is not set
+  risks: Suggestion[];
+}
+
+export interface RoundTrip {
+  from: string;
+  to: string;
+  ms: number;
+}
+
 export interface Cluster {
   status: 'healthy' | 'degraded' | 'unavailable';
   reasons: (Reason | string)[];
@@ -69,7 +88,9 @@ export interface Cluster {
   };
   jobs_running?: number;
   tolerates?: { server: boolean; zone: boolean }; // all writes would survive the loss of any one
-  suggestions?: { code: string; text: string; advice?: string; command?: string }[];
+  zones?: ZoneOutlook[];
+  round_trips?: RoundTrip[];
+  suggestions?: Suggestion[];
 }
 
 /* Whether each server responds to the dashboard. One that is missing is not known yet. */
@@ -128,6 +149,7 @@ export interface Table {
   partitions: number;
   replication_factor: number;
   min_in_sync_replicas: number;
+  leader_zone?: string; // absent or empty: that of the cluster
   acks: 'none' | 'leader' | 'all';
   ttl: string | null;
   ttl_ms?: number | null;
@@ -173,6 +195,7 @@ export interface ClusterMap {
   nodes: Node[];
   tables: Table[];
   partitions: (PartitionState & { table: number; partition: number; awaited?: number })[];
+  settings?: { leader_zone?: string };
   responses?: Responses; // set by the pages, like `awaited`: see lib/cluster/leaderless.ts
 }
 

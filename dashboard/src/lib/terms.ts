@@ -4,6 +4,7 @@
 const LABELS: Record<string, string> = {
   min_in_sync_replicas: 'Replicas that must be in sync for writes',
   replication_factor: 'Replicas',
+  leader_zone: 'Zone of the leaders',
   partitions: 'Partitions',
   max_value_bytes: 'Maximum size of a value',
   max_items: 'Maximum number of items',

@@ -35,7 +35,7 @@ import { go, href, route, text } from '../lib/route.ts';
 function Editor({ setting, onDone }: { setting: Setting; onDone: () => void }) {
   const seen = useFirst(setting);
   const asSeen = useAsSeen();
-  const value = useSignal(shown(seen, seen.value));
+  const value = useSignal(seen.value === '' ? '' : shown(seen, seen.value));
   const action = useAction();
   const form = useRef<HTMLFormElement>(null);
 
@@ -44,7 +44,7 @@ function Editor({ setting, onDone }: { setting: Setting; onDone: () => void }) {
     void action.run(async () => {
       const all = await callJson<{ configuration: Setting[] }>('GET', '/v1/configuration');
       const now = all.configuration.find((s) => s.name === seen.name)!;
-      const typed = to && (seen.unit === 'number' ? wholeOf(to, 'the value') : apiDuration(to));
+      const typed = to && parsed(seen, to);
 
       asSeen({ 'The value': shown(seen, seen.value) }, { 'The value': shown(now, now.value) });
       await callJson('PATCH', '/v1/configuration', { json: { [setting.name]: typed } });
@@ -66,7 +66,7 @@ function Editor({ setting, onDone }: { setting: Setting; onDone: () => void }) {
         aria-label={setting.name}
         value={value.value}
         onInput={(e) => (value.value = e.currentTarget.value)}
-        required
+        required={setting.unit !== 'text'}
       />
       <button class="btn main" disabled={action.busy}>
         Save
@@ -84,10 +84,17 @@ function Editor({ setting, onDone }: { setting: Setting; onDone: () => void }) {
   );
 }
 
+function parsed({ unit }: Setting, typed: string): string | number {
+  if (unit === 'text') {
+    return typed;
+  }
+  return unit === 'number' ? wholeOf(typed, 'the value') : apiDuration(typed);
+}
+
 /* Numbers have separators, and sizes have a unit. */
 function shown(s: Setting, value: string | number): string {
   if (typeof value === 'string') {
-    return value;
+    return value || 'none';
   }
   return s.name.includes('bytes') ? exactBytes(value) : count(value);
 }
@@ -118,7 +125,7 @@ function SettingRow({ setting: s }: { setting: Setting }) {
         {mayForCluster('admin') ? (
           <button
             class="btn bare value"
-            aria-label={`Change ${s.name}, ${s.value}`}
+            aria-label={`Change ${s.name}, ${s.value === '' ? 'none' : s.value}`}
             onClick={() => (editing.value = true)}
           >
             {shown(s, s.value)}

@@ -19,6 +19,7 @@ import { Loaded } from '../components/State.tsx';
 import { storiesOf, toldOf, type Story } from '../lib/cluster/events.ts';
 import { causes, type Cause } from '../lib/cluster/causes.ts';
 import { refuses, verdict } from '../lib/cluster/health.ts';
+import { nextSteps } from '../lib/cluster/zones.ts';
 import { now } from '../lib/connection.ts';
 import { moment, span } from '../lib/format.ts';
 import {
@@ -82,7 +83,7 @@ function Verdict({ cluster, map }: { cluster: Cluster; map: ClusterMap | undefin
         </ul>
       )}
       {reasons.length === 0 &&
-        cluster.suggestions?.map((s) => (
+        nextSteps(cluster).map((s) => (
           <p key={s.text} class="quiet next">
             Next: {s.text}: {s.command ? <code>{s.command}</code> : s.advice}
           </p>

@@ -43,12 +43,13 @@ const FILTERS: Record<Show, (p: Partition) => boolean> = {
 function Preferred({ list, nodes }: { list: Partition[]; nodes: Node[] }) {
   const { second, ready } = secondChoices(list, nodes);
   const tables = new Set(ready.map((p) => p.table).filter((table) => may('operator', table)));
-  const preferred = [...new Set(second.map((p) => p.replicas[0]!))].sort();
+  const preferred = [...new Set(second.map((p) => p.preferred))].sort();
 
   if (second.length === 0) {
     return list.some((p) => p.leader === null) ? null : (
       <p class="quiet">
-        Every partition is led by its preferred server, the first of its replicas.
+        Every partition is led by its preferred server, the first of its replicas
+        {list.some((p) => p.preferred !== p.replicas[0]) && ' in the zone of the leaders'}.
       </p>
     );
   }

@@ -62,6 +62,22 @@ test('a preferred leader can be elected only while it is active and in sync', ()
   expect(ready('draining')).toEqual([]);
 });
 
+test('a leader zone makes its first replica in sync the preferred one', () => {
+  const nodes = ['a', 'b', 'c'].map((id) => ({ id, rack: `zone-${id}`, state: 'active' }) as Node);
+  const preferred = (own: string, isr: string[]) =>
+    partitionsOf({
+      ...map,
+      nodes,
+      settings: { leader_zone: 'zone-b' },
+      tables: [{ ...map.tables[0]!, leader_zone: own }],
+      partitions: [partition(0, 'a', isr)],
+    })[0]!.preferred;
+
+  expect(preferred('', ['a', 'b', 'c'])).toBe('b');
+  expect(preferred('zone-c', ['a', 'b', 'c'])).toBe('c');
+  expect(preferred('', ['a', 'c'])).toBe('a');
+});
+
 test('a server that is down is worse than one that is low on memory', () => {
   const node = { id: 'a', state: 'active', memory_bytes: 90, memory_limit_bytes: 100 } as Node;
 

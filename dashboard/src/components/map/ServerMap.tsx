@@ -15,9 +15,11 @@ import {
   type Layout,
   type Zone,
 } from '../../lib/cluster/layout.ts';
+import { outlookText, tripsText } from '../../lib/cluster/zones.ts';
 import { bytes, many } from '../../lib/format.ts';
 import { href } from '../../lib/route.ts';
 import { moveBetweenRows } from '../../lib/rows.ts';
+import { Icon } from '../Icon.tsx';
 import { Activity } from './Activity.tsx';
 import { PlanBox } from './PlanBox.tsx';
 import { Tile, type Look } from './Tile.tsx';
@@ -26,13 +28,30 @@ const ROOMY_MAX = 18; // storage servers; beyond that, tiles are small
 const NOISE = 0.01; // the memory of servers and of tables is not read at the same moment
 
 interface ZoneProps {
+  cluster: Cluster;
   zone: Zone;
   titled: boolean;
   look: Look;
   plan: Plan | undefined;
 }
 
-function ZoneBox({ zone, titled, look, plan }: ZoneProps) {
+function ZoneFacts({ cluster, name }: { cluster: Cluster; name: string }) {
+  const outlook = cluster.zones?.find((zone) => zone.name === name);
+  const trips = tripsText(cluster, name);
+
+  return (
+    <>
+      {outlook && cluster.status !== 'unavailable' && (
+        <small class="fact">
+          {!outlook.can_be_lost && <Icon name="warn" />} {outlookText(outlook)}
+        </small>
+      )}
+      {trips && <small class="fact">{trips}</small>}
+    </>
+  );
+}
+
+function ZoneBox({ cluster, zone, titled, look, plan }: ZoneProps) {
   const storage = zone.servers.filter((s) => s.storage);
   const members = zone.servers.filter((s) => !s.storage);
   const used = storage.reduce((n, s) => n + s.storage!.bytes, 0);
@@ -61,6 +80,7 @@ function ZoneBox({ zone, titled, look, plan }: ZoneProps) {
             </div>
           ),
       )}
+      <ZoneFacts cluster={cluster} name={zone.name} />
     </div>
   );
 }
@@ -178,7 +198,14 @@ export function ServerMap({ cluster, map }: { cluster: Cluster; map: ClusterMap 
       {look.dense && legend}
       <div class="zones" onKeyDown={moveBetweenRows}>
         {layout.zones.map((zone) => (
-          <ZoneBox key={zone.name} zone={zone} titled={titled} look={look} plan={plan} />
+          <ZoneBox
+            key={zone.name}
+            cluster={cluster}
+            zone={zone}
+            titled={titled}
+            look={look}
+            plan={plan}
+          />
         ))}
       </div>
       {!look.dense && legend}

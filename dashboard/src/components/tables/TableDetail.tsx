@@ -156,6 +156,7 @@ function Settings({ table }: { table: Table }) {
       <Fact name="Replicas">
         {table.replication_factor}, at least {table.min_in_sync_replicas} in sync to write
       </Fact>
+      {table.leader_zone && <Fact name="Zone of the leaders">{table.leader_zone}</Fact>}
       <Fact name="Items expire after">{table.ttl_ms ? table.ttl : 'never'}</Fact>
       <Fact name="When full">{WHEN_FULL[table.when_full ?? 'refuse']}</Fact>
       <Fact name="Writes wait for">{WAITS[table.acks]}</Fact>

@@ -42,8 +42,8 @@ export const RECOVERIES = {
   proactive: 'elect any replica',
 };
 
-/* A new table gets these only if the user has changed them. Older clusters lack the last two. */
-const SENT_IF_CHOSEN: SettingName[] = ['slots', 'check', 'keep_previous'];
+/* A new table gets these only if the user has changed them. Older clusters lack the last three. */
+const SENT_IF_CHOSEN: SettingName[] = ['slots', 'check', 'keep_previous', 'leader_zone'];
 
 interface Props {
   table?: Table;
@@ -203,6 +203,7 @@ export function TableForm({ table: live, onDone }: Props) {
         )}
         {input('replication_factor', 'cluster default', replicas)}
         {input('min_in_sync_replicas', 'automatic', replicas)}
+        {input('leader_zone', 'cluster default', { spellcheck: false })}
         {choice('acks', WAITS)}
         {choice('durability', DURABILITIES)}
         {choice('unclean_recovery', RECOVERIES)}

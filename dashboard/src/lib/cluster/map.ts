@@ -13,6 +13,7 @@ export interface Partition {
   leaderEpoch: number;
   partitionEpoch: number;
   replicas: string[];
+  preferred: string; // the server that should lead it
   isr: string[];
   elr: string[];
   adding: string[];
@@ -61,12 +62,15 @@ function sort(map: ClusterMap): Partition[] {
   const tables = new Map(map.tables.map((t) => [t.id, t]));
   const list: Partition[] = [];
   const isUnknown = (id: string) => map.responses?.has(id) === false;
+  const zones = new Map(map.nodes?.map((n) => [n.id, n.state === 'active' ? n.rack : '']));
 
   for (const p of map.partitions) {
     const table = tables.get(p.table);
 
     if (table) {
       const needed = Math.max(table.min_in_sync_replicas, p.awaited ?? 0);
+      const zone = table.leader_zone || map.settings?.leader_zone;
+      const isInZone = (id: string) => zones.get(id) === zone && p.isr.includes(id);
 
       list.push({
         name: `${table.name}/${p.partition}`,
@@ -77,6 +81,7 @@ function sort(map: ClusterMap): Partition[] {
         leaderEpoch: p.leader_epoch,
         partitionEpoch: p.partition_epoch,
         replicas: p.replicas,
+        preferred: (zone && p.replicas.find(isInZone)) || p.replicas[0]!,
         isr: p.isr,
         elr: p.elr,
         adding: p.adding,
@@ -160,8 +165,8 @@ export function loadsOf(partitions: Partition[]): Map<string, Load> {
  * could lead now. */
 export function secondChoices(partitions: Partition[], nodes: Node[]) {
   const active = new Set(nodes.filter((n) => n.state === 'active').map((n) => n.id));
-  const second = partitions.filter((p) => p.leader !== null && p.leader !== p.replicas[0]);
-  const ready = second.filter((p) => active.has(p.replicas[0]!) && p.isr.includes(p.replicas[0]!));
+  const second = partitions.filter((p) => p.leader !== null && p.leader !== p.preferred);
+  const ready = second.filter((p) => active.has(p.preferred) && p.isr.includes(p.preferred));
 
   return { second, ready };
 }

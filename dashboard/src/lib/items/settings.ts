@@ -11,6 +11,7 @@ const LARGEST_VALUE = 1024 ** 2; // the default for a new table
 export const settingsOf = (table?: Table) => ({
   replication_factor: String(table?.replication_factor ?? ''),
   min_in_sync_replicas: String(table?.min_in_sync_replicas ?? ''),
+  leader_zone: table?.leader_zone ?? '',
   acks: table?.acks ?? 'all',
   durability: table?.durability ?? 'always',
   unclean_recovery: table?.unclean_recovery ?? 'manual',
@@ -29,6 +30,7 @@ export type SettingName = keyof ReturnType<typeof settingsOf>;
 export const SETTING_LABELS: Record<SettingName, string> = {
   replication_factor: 'Replicas',
   min_in_sync_replicas: 'Replicas that must be in sync for writes',
+  leader_zone: 'Zone of the leaders',
   acks: 'Writes wait for',
   durability: 'Durability',
   unclean_recovery: 'If no replica is in sync',
