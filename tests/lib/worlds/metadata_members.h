@@ -25,6 +25,7 @@ struct conf {
     const char *cluster_name;
     struct kvs_str_list join;
     uint32_t auto_balance;
+    const char *leader_zone;
 };
 
 struct world {

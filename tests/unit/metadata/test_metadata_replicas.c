@@ -20,6 +20,7 @@ struct conf {
     const char *cluster_name;
     struct kvs_str_list join;
     uint32_t auto_balance;
+    const char *leader_zone;
 };
 
 /* How the node at "http://ID:1" answers a call. */

@@ -242,6 +242,23 @@ static void test_state__level_of_members__is_kept(void **state)
     assert_int_equal(state_member(&f->s, "old")->level, 2);
 }
 
+/* Otherwise the option would undo an operator's change after the next restart. */
+static void test_state__leader_zone_of_the_option__is_kept(void **state)
+{
+#define SET_ZONE(zone, more)                                                                       \
+    "{\"op\":\"setting.set\",\"values\":{\"leader_zone\":\"" zone "\"}" more "}"
+    struct fixture *f = *state;
+    char *text;
+
+    assert_int_equal(apply(f, SET_ZONE("a", ",\"from_option\":true")), 0);
+    assert_int_equal(apply(f, SET_ZONE("b", "")), 0);
+    text = state_save(&f->s);
+    assert_int_equal(state_load(&f->s, kvs_slice_str(text), NULL), 0);
+    free(text);
+    assert_string_equal(f->s.leader_zone, "b");
+    assert_string_equal(f->s.leader_zone_option, "a");
+}
+
 /* The level rises only if no server has registered since the leader has looked, and then keeps
  * older ones out. Snapshots have it. */
 static void test_state__level_raise__and_a_registration__exclude_each_other(void **state)
@@ -484,6 +501,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_state__bad_tables__are_refused, setup, teardown),
         cmocka_unit_test(test_spec__unknown_member__names_the_nearest),
         cmocka_unit_test_setup_teardown(test_state__level_of_members__is_kept, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_state__leader_zone_of_the_option__is_kept, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(
             test_state__level_raise__and_a_registration__exclude_each_other, setup, teardown),
         cmocka_unit_test_setup_teardown(test_spec__later_rules__bind_requests_and_not_the_log,

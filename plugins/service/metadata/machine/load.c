@@ -620,6 +620,10 @@ static int load_rest(struct meta_state *s, const json_t *root)
     s->lost = seen_map_read(json_object_get(root, "lost"));
     s->short_leases = json_is_true(json_object_get(root, "short_leases"));
     s->is_far = json_is_true(json_object_get(root, "far"));
+    if (leader_zone_read(json_object_get(root, "leader_zone_option"), s->leader_zone_option,
+                         NULL) != 0) {
+        rc = KVS_ECORRUPT;
+    }
     rc = rc != 0 ? rc : load_members(s, json_object_get(root, "members"));
     rc = rc != 0 ? rc : marks_load(s, root);
     rc = rc != 0 ? rc : procedures_load(s, root);

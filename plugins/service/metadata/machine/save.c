@@ -27,6 +27,7 @@
  *    "marks":[{"id","mark":N}],                       only if there are any
  *    "level":N,                                       only from level 3 on
  *    "short_leases":true,"far":true,                  each only if it is set
+ *    "leader_zone_option":"<zone>",                   only if it is set
  *    "former_leases":N,"former_leases_until":N,       both only if they are set
  *    "tokens":"<lines>","tokens_version":N,           both only if there has been a token
  *    "outages":"<lines>","lasting":"<object>",        each only if there are any
@@ -329,6 +330,9 @@ char *state_save(const struct meta_state *s)
     }
     if (s->is_far) {
         (void)json_object_set_new(root, "far", json_true());
+    }
+    if (s->leader_zone_option[0] != '\0') {
+        (void)json_object_set_new(root, "leader_zone_option", json_string(s->leader_zone_option));
     }
     former_leases_save(s, root);
     history_save(s, root);

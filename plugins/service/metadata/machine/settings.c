@@ -239,6 +239,9 @@ int settings_set(struct meta_work *w, const json_t *cmd)
     if (zone != NULL && leader_zone_read(zone, s->leader_zone, NULL) != 0) {
         return KVS_EINVAL;
     }
+    if (json_is_true(json_object_get(cmd, "from_option"))) {
+        memcpy(s->leader_zone_option, s->leader_zone, sizeof s->leader_zone);
+    }
     settings_replace(s, wanted, w->level >= KVS_LEVEL_CARRIED ? w->now : 0);
     return 0;
 }
