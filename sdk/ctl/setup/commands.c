@@ -37,6 +37,7 @@ static const struct option_row NEW_OPTIONS[] = {
     {"encrypt", NULL, "create a key for encryption at rest", OPTION_FLAG},
     {"balancer", "NAME,..", "names and addresses of a load balancer;\nalso writes haproxy.cfg",
      OPTION_TEXT},
+    {"leader-zone", "ZONE", "the zone whose servers lead all partitions", OPTION_TEXT},
     {"ports", "N,N,N,N,N",
      "for HTTPS, gRPC, Redis, Raft, dashboard;\ndefault: 9200,9300,6379,9310,9207", OPTION_TEXT},
     {NULL, NULL, NULL, 0},

@@ -3,7 +3,7 @@
  * The description of a machine, and the settings that follow from it; see setup.h. It is a JSON
  * object, which both `bundle` and `apply` check:
  *
- *   of the cluster   format, id, name, ports, balancer, redis, encrypt
+ *   of the cluster   format, id, name, ports, balancer, redis, encrypt, leader_zone
  *   of the machine   machine, zone, listen, lifetime, certificate, key
  *   of the bundle    others (the other machines), serial, former (serials) */
 #include <arpa/inet.h>
@@ -98,6 +98,9 @@ const char *cluster_flaw(const json_t *o)
     if (*s_of(o, "name") == '\0' || !is_line(s_of(o, "name"), NAME_LEN_MAX)) {
         return "the cluster gets the name of the setup directory, which must be text of up to 63 "
                "bytes";
+    }
+    if (!is_line(s_of(o, "leader_zone"), NAME_LEN_MAX)) {
+        return "--leader-zone takes the name of a zone, which is text of up to 63 bytes";
     }
     if (!has_ports(o)) {
         return "--ports takes five different ports, as in 9200,9300,6379,9310,9207";
@@ -270,6 +273,10 @@ struct kvs_slice settings_text(struct ctl *ctl, const json_t *o, const char *etc
                    listener(&w, PORT_RAFT), s_of(o, "machine"), setup_port(o, PORT_RAFT),
                    *join == '\0' ? "false  # this server has founded the cluster" : "true",
                    file(&w, "users"), scalar(ctl, s_of(o, "name")));
+    if (*s_of(o, "leader_zone") != '\0') {
+        kvs_buf_printf(&w.b, "      leader_zone: %s  # `kvsctl settings change` overrides it\n",
+                       scalar(ctl, s_of(o, "leader_zone")));
+    }
     if (*join != '\0') {
         kvs_buf_printf(&w.b, "      join: %s  # needed only until it has joined\n",
                        scalar(ctl, join));

@@ -114,6 +114,12 @@ static int options_take(struct ctl *ctl, const char *path, json_t *o)
     if (option_set(ctl, "balancer")) {
         (void)json_object_set_new(o, "balancer", list_parse(option_text(ctl, "balancer"), 0));
     }
+    if (option_set(ctl, "leader-zone")) {
+        const char *zone = option_text(ctl, "leader-zone");
+
+        (void)json_object_set_new(o, "leader_zone",
+                                  json_string_nocheck(strcmp(zone, "none") == 0 ? "" : zone));
+    }
     if (option_set(ctl, "redis")) {
         (void)json_object_set_new(o, "redis", json_true());
     }
@@ -219,6 +225,13 @@ static void next_steps_say(const struct setup_folder *f)
     setup_say(ctl, "%s has the credentials of the cluster '%s'. Keep a copy in a safe place%s.",
               f->path, s_of(f->options, "name"),
               flag_of(f->options, "encrypt") ? ": without its keys, the data is lost" : "");
+    if (json_array_size(f->machines) > 0 && option_set(ctl, "leader-zone")) {
+        const char *zone = s_of(f->options, "leader_zone");
+
+        setup_say(ctl, "To change the leader zone of a running cluster without a restart:");
+        setup_say(ctl, "  kvsctl settings change --leader-zone %s",
+                  *zone == '\0' ? "none" : quoted(ctl, zone));
+    }
     if (json_array_size(f->machines) > 0) {
         setup_say(ctl, "To apply changes, run this for each machine (%s):",
                   list_text(ctl, f->machines, NULL, ", "));

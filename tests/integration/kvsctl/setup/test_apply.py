@@ -54,13 +54,24 @@ def test_a_bundle_must_be_the_next_for_this_machine(w: Workstation) -> None:
 
 def test_names_stay_text(w: Workstation) -> None:
     name = 'it\'s "$(touch x)" $${HOME} ${HOME} \\ #'
-    w.new(name)
+    w.new(name, "--leader-zone", name)
     w.apply(w.bundle("--zone", name, folder=name))
     settings = w.run(w.top / "start", "--print-config").decode()
-    for setting in "node.rack", "cluster_name":
+    for setting in "node.rack", "cluster_name", "leader_zone":
         assert f"{setting}: {json.dumps(name)} " in settings
     token = w.run("sh", "-ec", '. "./$0/env"; echo $KVS_TOKEN', name)
     assert token.startswith(b"kvs_") and not (w.home / "x").exists()
+
+
+def test_the_leader_zone_stays_until_it_is_reset(w: Workstation) -> None:
+    w.new("shop", "--leader-zone", "a")
+    w.new("shop")
+    w.apply(w.bundle())
+    assert 'leader_zone: "a"' in (w.etc / OWN).read_text()
+    w.new("shop", "--leader-zone", "none")
+    assert "kvsctl settings change --leader-zone none" in w.said
+    w.apply(w.bundle())
+    assert "leader_zone:" not in (w.etc / OWN).read_text()
 
 
 def test_settings_are_checked_with_their_files(w: Workstation) -> None:

@@ -35,6 +35,7 @@ def test_mistakes_change_nothing(w: Workstation) -> None:
         w.setup("bundle", "shop", "localhost", option, status=2)
     for option in "--ports=1,2,3", "--ports=1,2,3,4,4", "--balancer=lb:9200":
         w.setup("new", "other", option, status=2)
+    w.setup("new", "other", "--leader-zone", "z" * 64, status=2)
     w.setup("new", ".", status=1)
     assert contents(w.home) == before
 
