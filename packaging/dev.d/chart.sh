@@ -33,7 +33,7 @@ chart_render() { # DIR
     helm template kvs $CHART "${sets[@]}" >"$1/kvs.yaml"
     helm template kvs $CHART "${sets[@]}" --set tls.secret=kvs-tls,encryption.secret=kvs-keys >"$1/tls.yaml"
     helm template other $CHART --set "$CHART_ALL" --set-json 'networkPolicy.clients=[]' >"$1/all.yaml"
-    helm template kvs $CHART --set metadata.replicas=0,tls.secret=tls >"$1/combined.yaml"
+    helm template kvs $CHART --set metadata.replicas=0,tls.secret=tls,leaderZone=a >"$1/combined.yaml"
     helm template kvs $CHART --set "$CHART_ALL,access.secret=identity,access.serviceAccountIssuer=https://issuer.example.org" \
         --set-json 'access.plugins={"audit": {}, "certificate": {}},access.grants=["viewer * certificate user cn:*"]' >"$1/access.yaml"
     # After `helm upgrade --reuse-values` from the released chart, newer values are missing.

@@ -145,6 +145,10 @@ zones: 1
 # The same for machines. 0: what the servers already have, or 3. Argo CD always renders that as 3, so set it there if the
 # cluster has fewer machines.
 machines: 0
+# The zone whose servers lead all partitions, as in the label topology.kubernetes.io/zone. Choose the one where your
+# programs run if the zones are in different regions. The cluster takes this value whenever it changes, except to "".
+# In between, `kvsctl settings change --leader-zone` overrides it.
+leaderZone: ""
 
 # How the chart keeps servers running that the cluster needs; see "Upgrades and rollbacks" in deploy/README.md.
 hooks:

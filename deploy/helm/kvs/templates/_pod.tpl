@@ -61,7 +61,7 @@ containers:
     env:
       - name: POD_NAME
         valueFrom: {fieldRef: {fieldPath: metadata.name}}
-      {{- if eq .kind "storage" }}
+      {{- if has .kind (list "metadata" "storage") }}
       - name: ZONE # copied from the label of the machine
         valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
       {{- end }}

@@ -56,6 +56,8 @@ plugins:
 {{- end }}
 
 {{- define "kvs.settings.metadata" -}}
+node:
+  rack: ${ZONE:-}
 plugins:
   consensus:
     raft:
@@ -67,6 +69,9 @@ plugins:
     metadata:
       cluster_name: {{ .Release.Name | quote }}
       auto_balance: true
+      {{- with .Values.leaderZone }}
+      leader_zone: {{ quote . }}
+      {{- end }}
       {{- if not .Values.metadata.replicas }}
       join: $(JOIN_URLS)
       {{- end }}

@@ -20,7 +20,7 @@ OBJECTS = "statefulsets,deployments,services,configmaps,ingresses,networkpolicie
 # A new value for each path, by its last word. A $ stands for the path, so that no two values are the same.
 CHANGES: dict[str, object] = {
     **dict.fromkeys(["nameOverride", "fullnameOverride", "storageClass", "priorityClassName", "secret", "existingSecret", "repository",
-                     "tag", "host", "className", "tlsSecret"], "$"),
+                     "tag", "host", "className", "tlsSecret", "leaderZone"], "$"),
     **dict.fromkeys(["commonLabels", "podLabels", "podAnnotations", "annotations", "nodeSelector"], {"$": "set"}),
     "tolerations": [{"key": "$", "operator": "Exists"}],
     "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "$"}]}},
