@@ -8,8 +8,8 @@
  * or has failed recently, the request goes to another storage server, which forwards it. Everything
  * else goes to a metadata server, always to the same one as long as it responds.
  *
- * Among servers that are equally good, the nearest is chosen. A get that any replica may answer
- * goes to the nearest one, unless the leader is near. */
+ * Among servers that are equally good, the nearest is chosen. If zones are far apart, a get that
+ * any replica may answer goes to its leader only if that is near. */
 #include "client_private.h"
 
 /* For what is unlikely to change: an advertised address that cannot be reached from here, or an
@@ -207,35 +207,6 @@ static struct server *any_server(struct kvs_client *c, uint32_t kind, const stru
     return best.server;
 }
 
-/* Returns NULL if no replica is a better choice than the leader. */
-static struct server *nearest_replica(const struct call *call, const struct server *leader,
-                                      uint64_t now_ms)
-{
-    struct kvs_client *c = call->client;
-    const struct table *t = map_table(&c->map, call->table);
-    struct best best = {0};
-    int partition;
-
-    if (leader != NULL && distance_of(c, leader, now_ms) == DISTANCE_NEAR) {
-        return NULL;
-    }
-    partition = map_partition(t, call->partition_key);
-    if (partition < 0 || t->in_sync == NULL) {
-        return NULL;
-    }
-    for (uint32_t i = 0; i < MAP_IN_SYNC_MAX; i++) {
-        struct server *s = t->in_sync[(uint32_t)partition * MAP_IN_SYNC_MAX + i];
-
-        if (s == NULL || s == call->asked || server_is_avoided(s, now_ms)) {
-            continue;
-        }
-        if (distance_of(c, s, now_ms) != DISTANCE_SILENT) {
-            consider(c, &best, s, RANK_GOOD, distance_of(c, s, now_ms));
-        }
-    }
-    return best.server;
-}
-
 struct server *choose_leader(const struct call *call)
 {
     const struct table *t = map_table(&call->client->map, call->table);
@@ -265,13 +236,8 @@ struct server *choose_server(struct call *call, uint64_t now_ms, int *ret_direct
         return s;
     }
     s = choose_leader(call);
-    if ((call->flags & CALL_ANY_REPLICA) != 0 && c->map.has_far_zones) {
-        struct server *replica = nearest_replica(call, s, now_ms);
-
-        if (replica != NULL) {
-            *ret_direct = 0;
-            return replica;
-        }
+    if ((call->flags & CALL_ANY_REPLICA) != 0 && c->map.has_far_zones && s != NULL) {
+        s = distance_of(c, s, now_ms) == DISTANCE_NEAR ? s : NULL;
     }
     if (s != NULL && !server_is_avoided(s, now_ms)) {
         return s;

@@ -245,15 +245,15 @@ static struct zone *zone_named(struct map *m, const char *name)
 static void settle_zones(struct map *m)
 {
     const struct zone *first = NULL;
+    int has_several = 0;
 
-    m->has_zones = 0;
     for (uint32_t i = 0; i < m->server_count; i++) {
         const struct zone *z = m->servers[i]->zone;
 
         first = first == NULL ? z : first;
-        m->has_zones |= z != NULL && z != first;
+        has_several |= z != NULL && z != first;
     }
-    for (uint32_t i = 0; i < m->server_count && !m->has_zones; i++) {
+    for (uint32_t i = 0; i < m->server_count && !has_several; i++) {
         m->servers[i]->zone = NULL;
     }
 }
@@ -295,23 +295,21 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
     settle_zones(m);
 }
 
-static struct table *table_new(const json_t *o, int has_zones)
+static struct table *table_new(const json_t *o)
 {
     const json_t *hash = json_object_get(o, "hash");
     uint64_t count = number_of(o, "partitions"), version = number_of(hash, "version");
     uint64_t roots = version == KVS_HASH_VERSION    ? count
                      : version == KVS_HASH_VERSION2 ? number_of(o, "roots")
                                                     : 0;
-    uint64_t in_sync_count = has_zones ? count * MAP_IN_SYNC_MAX : 0;
     const char *name = text_of(o, "name");
     struct table *t;
 
     if (count == 0 || count > KVS_PARTITION_COUNT_MAX || strlen(name) > KVS_TABLE_NAME_SIZE_MAX) {
         return NULL;
     }
-    t = calloc(1, sizeof *t + (count + in_sync_count) * sizeof(struct server *));
+    t = calloc(1, sizeof *t + count * sizeof(struct server *));
     if (t != NULL) {
-        t->in_sync = has_zones ? t->leaders + count : NULL;
         (void)snprintf(t->name, sizeof t->name, "%s", name);
         t->id = (uint32_t)number_of(o, "id");
         t->partition_count = (uint32_t)count;
@@ -335,15 +333,6 @@ static struct table *by_id(struct table **tables, uint32_t count, uint64_t id)
     return NULL;
 }
 
-static void read_in_sync(const struct map *m, const json_t *ids, struct server **ret_servers)
-{
-    for (size_t i = 0; i < json_array_size(ids) && i < MAP_IN_SYNC_MAX; i++) {
-        const char *id = json_string_value(json_array_get(ids, i));
-
-        ret_servers[i] = id == NULL || *id == '\0' ? NULL : by_name(m, id);
-    }
-}
-
 /* Reads the leaders of the new tables. The partitions of a table follow each other, so each table
  * is looked up only once. */
 static int read_partitions(const struct map *m, const json_t *root, struct table **tables,
@@ -363,9 +352,6 @@ static int read_partitions(const struct map *m, const json_t *root, struct table
             return KVS_EPEER;
         }
         t->leaders[partition] = *leader == '\0' ? NULL : by_name(m, leader);
-        if (t->in_sync != NULL) {
-            read_in_sync(m, json_object_get(o, "isr"), &t->in_sync[partition * MAP_IN_SYNC_MAX]);
-        }
     }
     return 0;
 }
@@ -441,7 +427,7 @@ static int read_root(struct map *m, const json_t *root, struct server *from)
     read_servers(m, root, from);
     json_array_foreach(list, i, o)
     {
-        tables[count] = table_new(o, m->has_zones);
+        tables[count] = table_new(o);
         if (tables[count] == NULL) {
             rc = KVS_EPEER;
             break;

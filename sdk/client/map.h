@@ -14,7 +14,6 @@
 #define MAP_ADDRESS_SIZE 46u
 #define MAP_UNREADY_MAX  8u
 #define MAP_ZONES_MAX    64u /* servers in further zones count as near */
-#define MAP_IN_SYNC_MAX  12u /* replicas of a partition */
 
 enum server_kind {
     SERVER_METADATA = 1, /* provides the map and the methods for the cluster */
@@ -65,10 +64,6 @@ struct table {
     uint64_t ttl_ms; /* the default of its items; 0: none */
     uint32_t known;  /* the client supports the hash; otherwise only servers can locate keys */
     uint32_t evicts; /* when it is full */
-    /* [partition_count * MAP_IN_SYNC_MAX]: the replicas in sync of each partition, filled up with
-     * NULL. It is allocated with the table, and NULL unless the cluster has several zones. They need
-     * not be far apart yet, because a delta that says so lacks the table. */
-    struct server **in_sync;
     struct server *leaders[]; /* [partition_count]; NULL if a partition has none */
 };
 
@@ -81,8 +76,7 @@ struct map {
     struct table **tables;             /* [table_count], sorted by name */
     struct zone *zones[MAP_ZONES_MAX]; /* like servers, they exist as long as the map */
     uint32_t zone_count;
-    int has_zones;     /* the servers are in several zones now */
-    int has_far_zones; /* the cluster has found that some of them are far apart */
+    int has_far_zones; /* the cluster has found that some zones are far apart */
     int https_only;
 };
 

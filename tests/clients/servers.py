@@ -309,7 +309,6 @@ class Servers:
             for name, port in self.advertised.items()
         }
         nodes = [name for name in servers if name != "c"]
-        in_sync = list(self.situation.get("in_sync", nodes))
         count = self.situation.get("partitions", 1)
         table = {
             "id": 1,
@@ -325,12 +324,7 @@ class Servers:
         if "when_full" in self.situation:
             table["when_full"] = self.situation["when_full"]
         partitions = [
-            {
-                "table": 1,
-                "partition": i,
-                "leader": leader[i % len(leader)],
-                "isr": in_sync,
-            }
+            {"table": 1, "partition": i, "leader": leader[i % len(leader)]}
             for i in range(count)
         ]
         if self.failed_over.is_set() or self.situation.get("a_is_fenced"):

@@ -12,8 +12,6 @@ import { Distance, Zone } from './zones.js';
 /** The partitions of a table, and its default time to live. */
 export class TableLayout {
   readonly leaders: (Server | undefined)[] = [];
-  /** The replicas in sync, if zones are far apart. */
-  readonly inSync: (Server | undefined)[][] = [];
   /** Set if all partitions have the same leader, which saves hashing. */
   onlyLeader?: Server;
   readonly ttl: number;
@@ -168,12 +166,9 @@ export class ClusterMap {
   choose(request: Request, last: Server | undefined, now: number): Route {
     const { table, options } = request;
     const forItems = table !== undefined;
-    const first = forItems
-      ? this.leader(table, options.routingKey)
-      : this.source;
-    if (options.anyReplica && this.hasFarZones) {
-      const replica = this.chooseReplica(request, first, last, now);
-      if (replica) return { server: replica, direct: false };
+    let first = forItems ? this.leader(table, options.routingKey) : this.source;
+    if (options.anyReplica && this.hasFarZones && first) {
+      if (this.distance(first, now) !== Distance.NEAR) first = undefined;
     }
     if (first && first.avoidUntil <= now && (forItems || first !== last)) {
       return { server: first, direct: forItems };
@@ -193,29 +188,6 @@ export class ClusterMap {
     if (zone && (isFenced || zone.silentUntil > now)) return Distance.SILENT;
     if (!zone || !this.hasFarZones) return Distance.UNKNOWN;
     return zone.distance(this.source?.zone === zone);
-  }
-
-  private chooseNearest(servers: Server[], now: number): Server | undefined {
-    const least = Math.min(...servers.map((s) => this.distance(s, now)));
-    const nearest = servers.filter((s) => this.distance(s, now) === least);
-    return nearest[Math.floor(Math.random() * nearest.length)];
-  }
-
-  /** Returns undefined if no replica is a better choice than the leader. */
-  private chooseReplica(
-    { table, options }: Request,
-    leader: Server | undefined,
-    last: Server | undefined,
-    now: number,
-  ): Server | undefined {
-    if (leader && this.distance(leader, now) === Distance.NEAR)
-      return undefined;
-    const layout = this.tables.get(table);
-    const inSync = layout?.inSync[layout.partition(options.routingKey)] ?? [];
-    const usable = inSync
-      .filter((s): s is Server => s !== undefined && s !== last)
-      .filter((s) => s.avoidUntil <= now && !this.isSilent(s, now));
-    return this.chooseNearest(usable, now);
   }
 
   private chooseAny(
@@ -242,7 +214,11 @@ export class ClusterMap {
       const proven = choices.filter((s) => s.hasResponded);
       choices = firstNonEmpty(proven, spare.filter(isUsable), choices);
     }
-    if (choices.length > 0) return this.chooseNearest(choices, now)!;
+    const least = Math.min(...choices.map((s) => this.distance(s, now)));
+    choices = choices.filter((s) => this.distance(s, now) === least);
+    if (choices.length > 0) {
+      return choices[Math.floor(Math.random() * choices.length)]!;
+    }
     const rest = [...able, ...spare].sort((a, b) => a.failedAt - b.failedAt);
     return rest.find((s) => !isAvoided(s)) ?? rest[0]!;
   }
@@ -259,11 +235,8 @@ function readTables(
     byId.set(table.id, layout);
     byName.set(table.name, layout);
   }
-  for (const { table, partition, leader, isr } of document.partitions) {
-    const layout = byId.get(table)!;
-    layout.leaders[partition] = servers.get(leader);
-    if (document.settings?.far)
-      layout.inSync[partition] = isr.map((id: string) => servers.get(id));
+  for (const { table, partition, leader } of document.partitions) {
+    byId.get(table)!.leaders[partition] = servers.get(leader);
   }
   for (const layout of byId.values()) {
     if (new Set(layout.leaders).size === 1)

@@ -27,8 +27,6 @@ class TableLayout:
         self.ttl_ms = int(table.get("ttl_ms", 0))
         self.evicts = table.get("when_full") == "evict"
         self.leaders: List[Optional[Server]] = [None] * self.count
-        # The replicas in sync of each partition, if zones are far apart.
-        self.in_sync: Dict[Optional[int], List[Optional[Server]]] = {}
         # Set if all partitions have the same leader, which saves hashing.
         self.only_leader: Optional[Server] = None
         is_jump = how.get("algorithm") == "jump-xxh3-64"
@@ -111,10 +109,7 @@ class ClusterMap:
         self._zones = zones if len(zones) > 1 else {}
         self._has_far_zones = document.get("settings", {}).get("far") is True
         for one in document["partitions"]:
-            layout = layouts[one["table"]]
-            layout.leaders[one["partition"]] = by_id.get(one["leader"])
-            if self._has_far_zones:
-                layout.in_sync[one["partition"]] = [by_id.get(i) for i in one["isr"]]
+            layouts[one["table"]].leaders[one["partition"]] = by_id.get(one["leader"])
         for layout in layouts.values():
             if len(set(layout.leaders)) == 1:
                 layout.only_leader = layout.leaders[0]
@@ -153,10 +148,8 @@ class ClusterMap:
             first = None if self.source is last else self.source
         else:
             first = self.leader(request.table, request.routing_key)
-        if request.any_replica and self._has_far_zones:
-            replica = self._choose_replica(request, first, last, now)
-            if replica is not None:
-                return replica, False
+        if request.any_replica and self._has_far_zones and first is not None:
+            first = first if self._distance(first, now) == Distance.NEAR else None
         if first is not None and first.avoid_until <= now:
             return first, request.table is not None
         return self._choose_any(request.table is not None, last, now), False
@@ -175,27 +168,6 @@ class ClusterMap:
         if zone is None or not self._has_far_zones:
             return Distance.UNKNOWN
         return zone.distance(source is not None and source.zone is zone)
-
-    def _choose_nearest(self, servers: List[Server], now: float) -> Server:
-        return min(servers, key=lambda s: (self._distance(s, now), random.random()))
-
-    def _choose_replica(
-        self,
-        request: Request,
-        leader: Optional[Server],
-        last: Optional[Server],
-        now: float,
-    ) -> Optional[Server]:
-        """Returns None if no replica is a better choice than the leader."""
-        if leader is not None and self._distance(leader, now) == Distance.NEAR:
-            return None
-        layout = self.tables.get(request.table)
-        if layout is None:
-            return None
-        in_sync = layout.in_sync.get(layout.partition(request.routing_key), [])
-        usable = [s for s in in_sync if s and s.avoid_until <= now and s is not last]
-        usable = [s for s in usable if not self.is_silent(s, now)]
-        return self._choose_nearest(usable, now) if usable else None
 
     def _choose_any(
         self, for_items: bool, last: Optional[Server], now: float
@@ -223,5 +195,5 @@ class ClusterMap:
             proven = [s for s in choices if s.has_responded]
             choices = proven or usable(spare) or choices
         if choices:
-            return self._choose_nearest(choices, now)
+            return min(choices, key=lambda s: (self._distance(s, now), random.random()))
         return min(able + spare, key=lambda s: (s.avoid_until > now, s.failed_at))

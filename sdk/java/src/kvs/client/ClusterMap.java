@@ -9,7 +9,6 @@ import java.util.HashMap;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ThreadLocalRandom;
@@ -20,12 +19,10 @@ import kvs.client.Zone.Distance;
 final class ClusterMap {
     /**
      * The partitions of a table, and its default time to live. Without a seed, only servers can
-     * hash. {@code roots} is the number of its partitions before the first split. {@code inSync}
-     * has the replicas in sync of each partition, if zones are far apart.
+     * hash. {@code roots} is the number of its partitions before the first split.
      */
-    record Layout(Server[] leaders, Map<Integer, List<Server>> inSync, int roots, Long seed,
-            long ttlMs, boolean evicts) {
-        static final Layout UNKNOWN = new Layout(null, Map.of(), 0, null, 0, false);
+    record Layout(Server[] leaders, int roots, Long seed, long ttlMs, boolean evicts) {
+        static final Layout UNKNOWN = new Layout(null, 0, null, 0, false);
 
         /** Returns the partition of a key, or -1 if only servers can tell. */
         int partition(byte[] routingKey) {
@@ -131,7 +128,7 @@ final class ClusterMap {
         nodes.forEach(node -> racks.put(storage.get(node.get("id")), node.get("rack")));
         hasFarZones = document.get("settings") instanceof Map<?, ?> settings
                 && Boolean.TRUE.equals(settings.get("far"));
-        tables = readTables(document, storage, hasFarZones);
+        tables = readTables(document, storage);
         zones = readZones(racks.values());
         for (Server server : servers) {
             server.zone = zones.get(racks.get(server));
@@ -159,11 +156,8 @@ final class ClusterMap {
         boolean forItems = request.table != null;
         long before = version; // another thread may be updating the map
         Server first = forItems ? leader(request) : source;
-        if (request.isForAnyReplica && hasFarZones) {
-            Server replica = chooseReplica(request, first, last, now);
-            if (replica != null) {
-                return new Route(replica, false, before);
-            }
+        if (request.isForAnyReplica && hasFarZones && first != null) {
+            first = distance(first, now) == Distance.NEAR ? first : null;
         }
         if (first != null && first.avoidUntil <= now && (forItems || first != last)) {
             return new Route(first, forItems, before);
@@ -196,17 +190,6 @@ final class ClusterMap {
         List<Server> shuffled = new ArrayList<>(choices);
         Collections.shuffle(shuffled, ThreadLocalRandom.current());
         return Collections.min(shuffled, Comparator.comparing(s -> distance(s, now)));
-    }
-
-    /** Returns null if no replica is a better choice than the leader. */
-    private Server chooseReplica(Request request, Server leader, Server last, long now) {
-        if (leader != null && distance(leader, now) == Distance.NEAR) {
-            return null;
-        }
-        Layout layout = layout(request.table);
-        var inSync = layout.inSync.getOrDefault(layout.partition(request.routingKey), List.of());
-        var usable = select(inSync, s -> s.avoidUntil <= now && s != last && !isSilent(s, now));
-        return usable.isEmpty() ? null : chooseNearest(usable, now);
     }
 
     private Server chooseAny(boolean forItems, Server last, long now) {
@@ -262,7 +245,7 @@ final class ClusterMap {
     }
 
     private static Map<String, Layout> readTables(
-            Map<String, Object> document, Map<Object, Server> storage, boolean hasFarZones) {
+            Map<String, Object> document, Map<Object, Server> storage) {
         Map<Object, Layout> byId = new HashMap<>();
         Map<String, Layout> byName = new HashMap<>();
         for (Map<String, Object> table : Json.list(document.get("tables"))) {
@@ -274,18 +257,13 @@ final class ClusterMap {
             long ttlMs = (Long) table.getOrDefault("ttl_ms", 0L);
             boolean evicts = "evict".equals(table.get("when_full"));
             int roots = Math.toIntExact((Long) table.getOrDefault("roots", (long) leaders.length));
-            Layout layout = new Layout(leaders, new HashMap<>(), roots, seed, ttlMs, evicts);
+            Layout layout = new Layout(leaders, roots, seed, ttlMs, evicts);
             byId.put(table.get("id"), layout);
             byName.put((String) table.get("name"), layout);
         }
         for (Map<String, Object> partition : Json.list(document.get("partitions"))) {
             int number = Math.toIntExact((Long) partition.get("partition"));
-            Layout layout = byId.get(partition.get("table"));
-            layout.leaders[number] = storage.get(partition.get("leader"));
-            if (hasFarZones) {
-                var inSync = ((List<?>) partition.get("isr")).stream().map(storage::get);
-                layout.inSync.put(number, inSync.filter(Objects::nonNull).toList());
-            }
+            byId.get(partition.get("table")).leaders[number] = storage.get(partition.get("leader"));
         }
         return byName;
     }
