@@ -16,7 +16,7 @@
  * endpoint that stores no items. */
 #define AVOID_LONG_MS 60000u
 
-#define NEAR_MS        10u    /* only a zone that is near can respond this fast */
+#define NEAR_MS        30u    /* only a zone that is near can respond this fast */
 #define SLOW_READS_MAX 3u     /* after so many reads without such a response, a zone is far */
 #define SILENT_MS      10000u /* how long a zone comes last after an attempt has timed out there */
 

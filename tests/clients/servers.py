@@ -17,7 +17,7 @@ OTHER_HOST = "127.0.{}.{}".format(*random.choices(range(1, 255), k=2))
 MAP_VERSION = 7
 HOUR = 3600
 FAILOVER = 1.0  # seconds; longer than clients wait before they ask for the map
-FAR = 0.025  # seconds; more than a server in a near zone may take
+FAR = 0.04  # seconds; more than a server in a near zone may take
 
 Json = dict[str, Any]
 

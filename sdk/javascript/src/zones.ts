@@ -5,7 +5,7 @@
 import type { Reply } from './reply.js';
 
 /** Only a zone that is near can respond this fast. */
-const NEAR_MS = 10;
+const NEAR_MS = 30;
 /** After so many reads without such a response, a zone is far. */
 const SLOW_READS_MAX = 3;
 /** How long a zone comes last after an attempt has timed out there. */

@@ -8,7 +8,7 @@ from enum import IntEnum
 
 from ._reply import Reply
 
-NEAR_SECONDS = 0.01  # only a zone that is near can respond this fast
+NEAR_SECONDS = 0.03  # only a zone that is near can respond this fast
 SLOW_READS_MAX = 3  # after so many reads without such a response, a zone is far
 SILENT_SECONDS = 10.0  # how long a zone comes last after an attempt has timed out there
 

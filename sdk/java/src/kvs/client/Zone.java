@@ -6,7 +6,7 @@ package kvs.client;
  * may lose a count, which is harmless.
  */
 final class Zone {
-    private static final long NEAR_MS = 10; // only a zone that is near can respond this fast
+    private static final long NEAR_MS = 30; // only a zone that is near can respond this fast
     // After so many reads without such a response, a zone is far.
     private static final int SLOW_READS_MAX = 3;
     // How long a zone comes last after an attempt has timed out there.
