@@ -33,6 +33,9 @@ void map_fini(struct map *m)
         free(m->servers[i]);
     }
     free(m->servers);
+    for (uint32_t i = 0; i < m->zone_count; i++) {
+        free(m->zones[i]);
+    }
     map_init(m);
 }
 
@@ -216,7 +219,46 @@ static int is_one_process(const json_t *root)
                   text_of(json_array_get(nodes, 0), "id")) == 0;
 }
 
-/* Reads the ids and kinds of all servers in the map. */
+/* Returns the zone with this name, which is added if it is new. Returns NULL for "", and if there
+ * is no room. */
+static struct zone *zone_named(struct map *m, const char *name)
+{
+    struct zone *z;
+
+    for (uint32_t i = 0; i < m->zone_count; i++) {
+        if (strcmp(m->zones[i]->name, name) == 0) {
+            return m->zones[i];
+        }
+    }
+    if (*name == '\0' || m->zone_count == MAP_ZONES_MAX) {
+        return NULL;
+    }
+    z = calloc(1, sizeof *z);
+    if (z != NULL) {
+        (void)snprintf(z->name, sizeof z->name, "%s", name);
+        m->zones[m->zone_count++] = z;
+    }
+    return z;
+}
+
+/* A single zone leaves nothing to choose, so it counts as none. */
+static void settle_zones(struct map *m)
+{
+    const struct zone *first = NULL;
+    int has_several = 0;
+
+    for (uint32_t i = 0; i < m->server_count; i++) {
+        const struct zone *z = m->servers[i]->zone;
+
+        first = first == NULL ? z : first;
+        has_several |= z != NULL && z != first;
+    }
+    for (uint32_t i = 0; i < m->server_count && !has_several; i++) {
+        m->servers[i]->zone = NULL;
+    }
+}
+
+/* Reads the ids, kinds and zones of all servers in the map. */
 static void read_servers(struct map *m, const json_t *root, struct server *from)
 {
     static const struct {
@@ -229,6 +271,7 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
         m->servers[i]->id[0] = '\0';
         m->servers[i]->was_fenced = m->servers[i]->is_fenced;
         m->servers[i]->is_fenced = 0;
+        m->servers[i]->zone = NULL;
         m->servers[i]->kinds &= ~(uint32_t)SERVER_STORAGE;
     }
     for (size_t k = 0; k < KVS_ARRAY_COUNT(LISTS); k++) {
@@ -245,9 +288,11 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
                 m->fencings += s->is_fenced && !s->was_fenced;
                 read_grpc_port(s, json_object_get(o, "endpoints"));
                 (void)snprintf(s->id, sizeof s->id, "%s", text_of(o, "id"));
+                s->zone = s->zone != NULL ? s->zone : zone_named(m, text_of(o, "rack"));
             }
         }
     }
+    settle_zones(m);
 }
 
 static struct table *table_new(const json_t *o)
@@ -396,6 +441,7 @@ static int read_root(struct map *m, const json_t *root, struct server *from)
     }
     replace_tables(m, root, tables, count);
     m->version = version;
+    m->has_far_zones = json_is_true(json_object_get(json_object_get(root, "settings"), "far"));
     (void)snprintf(m->cluster_id, sizeof m->cluster_id, "%s", text_of(root, "cluster_id"));
     return 0;
 }

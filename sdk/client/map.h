@@ -13,10 +13,19 @@
 #define MAP_ID_SIZE      128u
 #define MAP_ADDRESS_SIZE 46u
 #define MAP_UNREADY_MAX  8u
+#define MAP_ZONES_MAX    64u /* servers in further zones count as near */
 
 enum server_kind {
     SERVER_METADATA = 1, /* provides the map and the methods for the cluster */
     SERVER_STORAGE = 2,  /* stores items */
+};
+
+/* What the client has learned about a zone; see "Zones" in protocol.md. */
+struct zone {
+    char name[MAP_ID_SIZE];
+    uint32_t is_near;         /* one of its servers has responded faster than a far one can */
+    uint32_t slow_count;      /* reads that took longer, up to the number that makes it far */
+    uint64_t silent_until_ms; /* an attempt has timed out there, so it comes last until then */
 };
 
 /* A server. This structure exists as long as the map, even if the server was removed from the
@@ -25,6 +34,7 @@ struct server {
     char url[MAP_URL_SIZE]; /* "http://host:port" */
     char id[MAP_ID_SIZE];   /* as in the map, or "" */
     uint32_t kinds;         /* SERVER_*; 0 if unknown */
+    struct zone *zone;      /* NULL unless the cluster has several */
     uint32_t no_map;        /* it has responded that it has no map */
     uint64_t bad_until_ms;  /* it has failed to respond recently, so avoid it until then */
     uint32_t is_given;      /* the program has named it as an endpoint */
@@ -63,7 +73,10 @@ struct map {
     char cluster_id[64];
     struct server **servers;
     uint32_t server_count, table_count;
-    struct table **tables; /* [table_count], sorted by name */
+    struct table **tables;             /* [table_count], sorted by name */
+    struct zone *zones[MAP_ZONES_MAX]; /* like servers, they exist as long as the map */
+    uint32_t zone_count;
+    int has_far_zones; /* the cluster has found that some zones are far apart */
     int https_only;
 };
 

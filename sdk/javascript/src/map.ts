@@ -7,6 +7,7 @@ import * as hashing from './hashing.js';
 import type { Request } from './request.js';
 import { normalizeEndpoint, Server } from './server.js';
 import { keyBytes, type Key } from './values.js';
+import { Distance, Zone } from './zones.js';
 
 /** The partitions of a table, and its default time to live. */
 export class TableLayout {
@@ -80,6 +81,8 @@ export class ClusterMap {
   source?: Server;
   tables = new Map<string | undefined, TableLayout>();
   readonly servers = new Map<string, Server>();
+  private zones = new Map<string, Zone>();
+  private hasFarZones = false;
   private clusterId = '';
   private readonly httpsOnly: boolean;
 
@@ -124,8 +127,13 @@ export class ClusterMap {
       nodes.length === 1 &&
       members[0].id === nodes[0].id;
     const byId = new Map<string, Server | undefined>();
-    for (const { id, endpoints } of [...members, ...nodes]) {
+    const zones = new Map<string, Zone>();
+    const zoneOf = new Map<Server | undefined, Zone | undefined>();
+    for (const { id, endpoints, rack } of [...members, ...nodes]) {
       byId.set(id, isAlone ? source : this.learn(...endpoints));
+      if (rack && !zones.has(rack))
+        zones.set(rack, this.zones.get(rack) ?? new Zone());
+      zoneOf.set(byId.get(id), zones.get(rack));
     }
     const tables = readTables(document, byId);
     const storage = new Set(nodes.map(({ id }: any) => byId.get(id)));
@@ -136,11 +144,14 @@ export class ClusterMap {
     for (const server of this.servers.values()) {
       if (fenced.includes(server) && !server.isFenced) this.fencings++;
       server.isFenced = fenced.includes(server);
+      server.zone = zones.size > 1 ? zoneOf.get(server) : undefined;
       server.isStorage = storage.has(server);
       server.isListed = storage.has(server) || metadata.has(server);
       server.isMetadata ||= metadata.has(server) || server === source;
     }
     this.tables = tables;
+    this.zones = zones;
+    this.hasFarZones = document.settings?.far === true;
     this.clusterId = clusterId;
     this.version = version;
   }
@@ -155,13 +166,28 @@ export class ClusterMap {
   choose(request: Request, last: Server | undefined, now: number): Route {
     const { table, options } = request;
     const forItems = table !== undefined;
-    const first = forItems
-      ? this.leader(table, options.routingKey)
-      : this.source;
+    let first = forItems ? this.leader(table, options.routingKey) : this.source;
+    if (options.anyReplica && this.hasFarZones && first) {
+      if (this.distance(first, now) !== Distance.NEAR) first = undefined;
+    }
     if (first && first.avoidUntil <= now && (forItems || first !== last)) {
       return { server: first, direct: forItems };
     }
     return { server: this.chooseAny(forItems, last, now), direct: false };
+  }
+
+  isSilent(server: Server, now: number): boolean {
+    return this.distance(server, now) === Distance.SILENT;
+  }
+
+  mayBeFar({ zone }: Server): boolean {
+    return this.hasFarZones && !zone?.isNear;
+  }
+
+  private distance({ zone, isFenced }: Server, now: number): number {
+    if (zone && (isFenced || zone.silentUntil > now)) return Distance.SILENT;
+    if (!zone || !this.hasFarZones) return Distance.UNKNOWN;
+    return zone.distance(this.source?.zone === zone);
   }
 
   private chooseAny(
@@ -182,11 +208,14 @@ export class ClusterMap {
     const usable = able.filter(isUsable);
     // A fenced server may be frozen.
     const unfenced = usable.filter((s) => !forItems || !s.isFenced);
-    let choices = firstNonEmpty(unfenced, usable);
+    const heard = unfenced.filter((s) => !this.isSilent(s, now));
+    let choices = firstNonEmpty(heard, unfenced, usable);
     if (able.some(isAvoided)) {
       const proven = choices.filter((s) => s.hasResponded);
       choices = firstNonEmpty(proven, spare.filter(isUsable), choices);
     }
+    const least = Math.min(...choices.map((s) => this.distance(s, now)));
+    choices = choices.filter((s) => this.distance(s, now) === least);
     if (choices.length > 0) {
       return choices[Math.floor(Math.random() * choices.length)]!;
     }

@@ -12,6 +12,7 @@ from . import _hashing
 from ._errors import InvalidRequest
 from ._request import Request
 from ._server import Server, normalize_endpoint
+from ._zones import Distance, Zone
 
 
 class TableLayout:
@@ -59,6 +60,8 @@ class ClusterMap:
         self.source: Optional[Server] = None
         self.tables: Dict[Optional[str], TableLayout] = {}
         self.servers: Dict[str, Server] = {}
+        self._zones: Dict[str, Zone] = {}
+        self._has_far_zones = False
         self._cluster_id = ""
         self._https_only = any("https://" in endpoint for endpoint in endpoints)
         if not endpoints:
@@ -99,6 +102,12 @@ class ClusterMap:
             for one in members + nodes
         }
         layouts = {table["id"]: TableLayout(table) for table in document["tables"]}
+        racks = {by_id[one["id"]]: one.get("rack") for one in members + nodes}
+        zones = {
+            name: self._zones.get(name) or Zone() for name in racks.values() if name
+        }
+        self._zones = zones if len(zones) > 1 else {}
+        self._has_far_zones = document.get("settings", {}).get("far") is True
         for one in document["partitions"]:
             layouts[one["table"]].leaders[one["partition"]] = by_id.get(one["leader"])
         for layout in layouts.values():
@@ -110,6 +119,7 @@ class ClusterMap:
         for server in list(self.servers.values()):
             self.fencings += server in fenced and not server.is_fenced
             server.is_fenced = server in fenced
+            server.zone = self._zones.get(racks.get(server) or "")
             server.is_storage = server in storage
             server.is_listed = server in storage or server in metadata
             server.is_metadata |= server in metadata or server is source
@@ -138,9 +148,26 @@ class ClusterMap:
             first = None if self.source is last else self.source
         else:
             first = self.leader(request.table, request.routing_key)
+        if request.any_replica and self._has_far_zones and first is not None:
+            first = first if self._distance(first, now) == Distance.NEAR else None
         if first is not None and first.avoid_until <= now:
             return first, request.table is not None
         return self._choose_any(request.table is not None, last, now), False
+
+    def is_silent(self, server: Server, now: float) -> bool:
+        return self._distance(server, now) == Distance.SILENT
+
+    def may_be_far(self, server: Server) -> bool:
+        zone = server.zone
+        return self._has_far_zones and not (zone is not None and zone.is_near)
+
+    def _distance(self, server: Server, now: float) -> Distance:
+        zone, source = server.zone, self.source
+        if zone is not None and (server.is_fenced or zone.silent_until > now):
+            return Distance.SILENT
+        if zone is None or not self._has_far_zones:
+            return Distance.UNKNOWN
+        return zone.distance(source is not None and source.zone is zone)
 
     def _choose_any(
         self, for_items: bool, last: Optional[Server], now: float
@@ -162,9 +189,11 @@ class ClusterMap:
         choices = usable(able)
         if for_items:  # a fenced server may be frozen
             choices = [s for s in choices if not s.is_fenced] or choices
+        heard = [s for s in choices if not self.is_silent(s, now)]
+        choices = heard or choices
         if any(s.avoid_until > now for s in able):
             proven = [s for s in choices if s.has_responded]
             choices = proven or usable(spare) or choices
         if choices:
-            return random.choice(choices)
+            return min(choices, key=lambda s: (self._distance(s, now), random.random()))
         return min(able + spare, key=lambda s: (s.avoid_until > now, s.failed_at))

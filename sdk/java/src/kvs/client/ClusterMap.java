@@ -2,6 +2,7 @@
 package kvs.client;
 
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -9,8 +10,10 @@ import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Predicate;
+import kvs.client.Zone.Distance;
 
 /** Which servers there are, which of them leads each partition, and which one to ask. No I/O. */
 final class ClusterMap {
@@ -55,11 +58,14 @@ final class ClusterMap {
     /** A server to ask. If direct, it must lead the partition, or else refuse. */
     record Route(Server server, boolean isDirect, long mapVersion) {}
 
-    final Map<String, Server> servers = new ConcurrentHashMap<>();
     volatile long version; // 0 until there is a map
     volatile long fencings; // how often a map has declared another server as failed
     volatile Server source; // the server that returned the map
     private volatile Map<String, Layout> tables = new HashMap<>();
+    private final Map<String, Server> byUrl = new ConcurrentHashMap<>();
+    private final List<Server> servers = new CopyOnWriteArrayList<>();
+    private Map<Object, Zone> zones = new HashMap<>(); // empty unless there are several
+    private volatile boolean hasFarZones;
     private final boolean httpsOnly;
     private String clusterId = "";
 
@@ -78,6 +84,11 @@ final class ClusterMap {
         }
     }
 
+    /** Returns all servers, beginning with the endpoints in the order that they were given in. */
+    List<Server> servers() {
+        return servers;
+    }
+
     Layout layout(String table) {
         return tables.getOrDefault(table, Layout.UNKNOWN);
     }
@@ -88,7 +99,10 @@ final class ClusterMap {
         if (server == null || httpsOnly && !server.usesTls) {
             return null;
         }
-        return servers.computeIfAbsent(server.url, url -> server);
+        return byUrl.computeIfAbsent(server.url, url -> {
+            servers.add(server);
+            return server;
+        });
     }
 
     /**
@@ -109,8 +123,15 @@ final class ClusterMap {
                 && members.get(0).get("id").equals(nodes.get(0).get("id"));
         Map<Object, Server> metadata = readServers(members, isAlone ? from : null);
         Map<Object, Server> storage = readServers(nodes, isAlone ? from : null);
+        Map<Server, Object> racks = new HashMap<>();
+        members.forEach(member -> racks.put(metadata.get(member.get("id")), member.get("rack")));
+        nodes.forEach(node -> racks.put(storage.get(node.get("id")), node.get("rack")));
+        hasFarZones = document.get("settings") instanceof Map<?, ?> settings
+                && Boolean.TRUE.equals(settings.get("far"));
         tables = readTables(document, storage);
-        for (Server server : servers.values()) {
+        zones = readZones(racks.values());
+        for (Server server : servers) {
+            server.zone = zones.get(racks.get(server));
             boolean wasFenced = server.isFenced;
             server.isFenced = nodes.stream().anyMatch(node
                     -> storage.get(node.get("id")) == server && "fenced".equals(node.get("state")));
@@ -135,14 +156,44 @@ final class ClusterMap {
         boolean forItems = request.table != null;
         long before = version; // another thread may be updating the map
         Server first = forItems ? leader(request) : source;
+        if (request.isForAnyReplica && hasFarZones && first != null) {
+            first = distance(first, now) == Distance.NEAR ? first : null;
+        }
         if (first != null && first.avoidUntil <= now && (forItems || first != last)) {
             return new Route(first, forItems, before);
         }
         return new Route(chooseAny(forItems, last, now), false, before);
     }
 
+    boolean isSilent(Server server, long now) {
+        return distance(server, now) == Distance.SILENT;
+    }
+
+    boolean mayBeFar(Server server) {
+        Zone zone = server.zone;
+        return hasFarZones && (zone == null || !zone.isNear);
+    }
+
+    private Distance distance(Server server, long now) {
+        Zone zone = server.zone;
+        Server from = source;
+        if (zone != null && (server.isFenced || zone.silentUntil > now)) {
+            return Distance.SILENT;
+        }
+        if (zone == null || !hasFarZones) {
+            return Distance.UNKNOWN;
+        }
+        return zone.distance(from != null && from.zone == zone);
+    }
+
+    private Server chooseNearest(List<Server> choices, long now) {
+        List<Server> shuffled = new ArrayList<>(choices);
+        Collections.shuffle(shuffled, ThreadLocalRandom.current());
+        return Collections.min(shuffled, Comparator.comparing(s -> distance(s, now)));
+    }
+
     private Server chooseAny(boolean forItems, Server last, long now) {
-        List<Server> every = List.copyOf(servers.values());
+        List<Server> every = List.copyOf(servers);
         List<Server> listed = select(every, s -> forItems ? s.isStorage : s.isMetadata);
         // The advertised addresses may be unreachable from here, as with mapped ports.
         List<Server> unlisted = select(every, s -> s.isGiven && !s.isListed);
@@ -153,13 +204,14 @@ final class ClusterMap {
         List<Server> usable = select(able, isUsable);
         // A fenced server may be frozen.
         List<Server> unfenced = select(usable, s -> !forItems || !s.isFenced);
-        List<Server> choices = unfenced.isEmpty() ? usable : unfenced;
+        List<Server> heard = select(unfenced, s -> !isSilent(s, now));
+        List<Server> choices = firstNonEmpty(heard, unfenced, usable);
         if (able.stream().anyMatch(s -> s.avoidUntil > now)) {
             List<Server> proven = select(choices, s -> s.hasResponded);
             choices = firstNonEmpty(proven, select(spare, isUsable), choices);
         }
         if (!choices.isEmpty()) {
-            return choices.get(ThreadLocalRandom.current().nextInt(choices.size()));
+            return chooseNearest(choices, now);
         }
         List<Server> rest = new ArrayList<>(able);
         rest.addAll(spare);
@@ -179,6 +231,17 @@ final class ClusterMap {
             byId.put(entry.get("id"), server);
         }
         return byId;
+    }
+
+    /** Returns the zones by name, or none if there is only one. Known zones are kept. */
+    private Map<Object, Zone> readZones(Collection<Object> racks) {
+        Map<Object, Zone> byName = new HashMap<>();
+        for (Object rack : racks) {
+            if (rack != null && !rack.equals("")) {
+                byName.put(rack, zones.getOrDefault(rack, new Zone()));
+            }
+        }
+        return byName.size() > 1 ? byName : new HashMap<>();
     }
 
     private static Map<String, Layout> readTables(
