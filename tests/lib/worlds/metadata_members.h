@@ -40,7 +40,7 @@ struct world {
 /* The metadata plugin, which is linked into the test. */
 const struct kvs_plugin *kvs_plugin_entry(void);
 
-static const struct conf CONF = {3000, "test", {0}, 0};
+static const struct conf CONF = {3000, "test", {0}, 0, NULL};
 static const struct kvs_plugin *plugin;
 
 static size_t endpoint(void *self, uint32_t i, char *buf, size_t size)

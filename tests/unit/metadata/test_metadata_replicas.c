@@ -46,7 +46,7 @@ struct world {
 
 const struct kvs_plugin *kvs_plugin_entry(void);
 
-static const struct conf CONF = {3000, "test", {0}, 0};
+static const struct conf CONF = {3000, "test", {0}, 0, NULL};
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
