@@ -168,13 +168,12 @@ static void consider(struct kvs_client *c, struct best *best, struct server *s, 
                      enum distance distance)
 {
     int is_same_rank = best->server != NULL && rank == best->rank;
+    int is_nearer = is_same_rank && rank > RANK_AVOIDED && distance < best->distance;
 
-    if (best->server == NULL || rank > best->rank) {
+    if (best->server == NULL || rank > best->rank || is_nearer) {
         *best = (struct best){rank, distance, 1, s};
     } else if (is_same_rank && rank <= RANK_AVOIDED) {
         best->server = s->failed_ms < best->server->failed_ms ? s : best->server;
-    } else if (is_same_rank && distance < best->distance) {
-        *best = (struct best){rank, distance, 1, s};
     } else if (is_same_rank && distance == best->distance && c->map.has_far_zones) {
         best->server = client_dice(c) % ++best->count == 0 ? s : best->server;
     }
