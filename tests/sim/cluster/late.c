@@ -23,6 +23,7 @@ struct late {
         uint32_t epoch;           /* of that probation */
         struct version committed; /* the end of what was committed before, if the leader lacks it */
         struct slots awaited;
+        int is_back; /* the operator has elected the replica that kept its records */
     } passed[PASSED_MAX];
     uint32_t count, is_due, is_deciding;
     const char *status;
@@ -183,7 +184,19 @@ static void on_status(struct exchange *x, int rc)
     x->world->late->status = rc == 0 && x->status == 200 ? x->reply.ptr : NULL;
 }
 
-static void bring_back(struct world *w, const struct passed *p)
+static void ask_for_status(struct world *w)
+{
+    static const char *const NONE[] = {NULL};
+
+    w->late->status = NULL;
+    while (w->late->status == NULL) {
+        wire_ask(w, agreed_leader(w)->index, "cluster.get", NONE, NULL, NULL, on_status, NULL);
+        world_run(w, 500);
+    }
+}
+
+/* Returns 0 if the status does not name the partition. */
+static int bring_back(struct world *w, const struct passed *p)
 {
     const struct meta_table *t = state_table_by_id(watch_truth(w), p->stream >> 32);
     const struct slots keeping = state_slots_in(&t->partitions[(uint32_t)p->stream], IN_KEEPING);
@@ -198,11 +211,14 @@ static void bring_back(struct world *w, const struct passed *p)
     if (i == keeping.count && is_excused(w, p)) {
         end("its other copy is gone, too");
     }
+    if (i == keeping.count) {
+        world_fail(w, "partition %" PRIx64 " has forked, but no replica keeps its records",
+                   p->stream);
+    }
     (void)snprintf(subject, sizeof subject, "partitions diff %s/%u\"", t->name,
                    (uint32_t)p->stream);
-    if (i == keeping.count || strstr(w->late->status, subject) == NULL) {
-        world_fail(w, "partition %" PRIx64 " has forked, but %s", p->stream,
-                   i == keeping.count ? "no replica keeps its records" : "the status is silent");
+    if (strstr(w->late->status, subject) == NULL) {
+        return 0;
     }
     w->late->is_deciding = 1;
     operator_recover(w, t->name, (uint32_t)p->stream, node_at(w, keeping.at[i])->id);
@@ -213,11 +229,33 @@ static void bring_back(struct world *w, const struct passed *p)
          !has(replica_on(node_at(w, (uint32_t)now->leader), p->stream), p->committed))) {
         world_fail(w, "partition %" PRIx64 " does not get its records back", p->stream);
     }
+    return 1;
+}
+
+/* The status names only so many partitions of a server, and the others when these are resolved.
+ * Returns whether any are left. */
+static int bring_named_back(struct world *w)
+{
+    const struct passed *left = NULL;
+    int has_named = 0;
+
+    ask_for_status(w);
+    for (struct passed *p = w->late->passed; p < w->late->passed + w->late->count; p++) {
+        if (p->committed.offset == 0 || p->is_back || truth_of(w, p->stream) == NULL) {
+            continue;
+        }
+        p->is_back = bring_back(w, p);
+        has_named |= p->is_back;
+        left = p->is_back ? left : p;
+    }
+    if (left != NULL && !has_named) {
+        world_fail(w, "partition %" PRIx64 " has forked, but the status is silent", left->stream);
+    }
+    return left != NULL;
 }
 
 void late_judge(struct world *w)
 {
-    static const char *const NONE[] = {NULL};
     struct late *l = w->late;
 
     if (!w->has_forked || !l->is_due) {
@@ -226,14 +264,7 @@ void late_judge(struct world *w)
     l->is_due = 0;
     w->wire.is_truthful = 1;
     world_run(w, SETTLE_MS);
-    while (l->status == NULL) {
-        wire_ask(w, agreed_leader(w)->index, "cluster.get", NONE, NULL, NULL, on_status, NULL);
-        world_run(w, 500);
-    }
-    for (const struct passed *p = l->passed; p < l->passed + l->count; p++) {
-        if (p->committed.offset != 0 && truth_of(w, p->stream) != NULL) {
-            bring_back(w, p);
-        }
+    while (bring_named_back(w)) {
     }
     end("the operator has got its records back");
 }

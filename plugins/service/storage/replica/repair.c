@@ -78,6 +78,7 @@ void repair_look(struct part *part)
         if (!must_skip(part)) {
             repair_end(part);
         } else if (partition_skip_lost(part->partition, part_placement(part)->leader_epoch) == 0) {
+            part->epoch_skipped = part_placement(part)->leader_epoch;
             part_health_move(part, HEALTH_MENDING);
         }
     }

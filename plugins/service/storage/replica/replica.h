@@ -145,9 +145,10 @@ struct part {
     uint32_t busy; /* there are more items to delete or index */
     struct kvs_snapshot_step drop;
     enum part_role role;
-    struct leader *lead;   /* of ROLE_LEADER; kept in ROLE_ELECTED if it led the epoch before */
-    uint32_t leader_epoch; /* epoch of the current leader */
-    uint32_t epoch_wanted; /* ROLE_ELECTED: the epoch in which it will lead */
+    struct leader *lead;    /* of ROLE_LEADER; kept in ROLE_ELECTED if it led the epoch before */
+    uint32_t leader_epoch;  /* epoch of the current leader */
+    uint32_t epoch_wanted;  /* ROLE_ELECTED: the epoch in which it will lead */
+    uint32_t epoch_skipped; /* R20: the epoch in which this process has skipped lost records */
     /* ROLE_FOLLOWER: its leader, by id, because indexes into the map's nodes change. ROLE_CHILD:
      * that of its parent. Otherwise "". */
     char leader[NODE_ID_SIZE];
