@@ -11,7 +11,6 @@ from typing import (
     Iterable,
     List,
     Mapping,
-    NamedTuple,
     Optional,
     Sequence,
     Tuple,
@@ -43,27 +42,24 @@ W = TypeVar("W", bound="Writes")
 Name = Tuple[str, bytes, bytes]  # of an item: its table, partition key and key
 
 
-class Step(NamedTuple):
+class Step:
     """An operation of a transaction, with its table."""
 
-    table: Table[Any]
-    operation: Operation
+    __slots__ = ("is_query", "name", "operation", "table")
+
+    def __init__(self, table: Table[Any], operation: Operation) -> None:
+        self.table = table
+        self.operation = operation
+        self.is_query = operation.kind == "query"
+        # No item has an empty partition key.
+        partition_key = b"" if self.is_query else operation.routing_key
+        self.name: Name = table.name, partition_key, operation.key
 
     @classmethod
     def of(cls, batch: Batch[Any]) -> Step:
         """Takes the only operation of a batch, which has checked its arguments."""
         batch.operations[0].members["table"] = batch.table.name
         return cls(batch.table, batch.operations[0])
-
-    @property
-    def is_query(self) -> bool:
-        return self.operation.kind == "query"
-
-    @property
-    def name(self) -> Name:
-        if self.is_query:  # no item has an empty partition key
-            return self.table.name, b"", self.operation.key
-        return self.table.name, self.operation.routing_key, self.operation.key
 
     def __str__(self) -> str:
         return f"{self.operation} in {self.table.name}"
@@ -311,7 +307,8 @@ class Commit:
             "reserve": f"{RESERVE_SECONDS}s" if self.reserves else None,
             "acks": write.table.acks if write else None,
         }
-        query = urlencode({name: text for name, text in parameters.items() if text})
+        given = {name: text for name, text in parameters.items() if text}
+        query = urlencode(given) if given else ""
         path = "/v1/transactions" if write or query else "/v1/transactions/read"
         request = Request(
             "POST",

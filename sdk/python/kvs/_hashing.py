@@ -6,6 +6,7 @@ and any storage server forwards their requests."""
 
 from __future__ import annotations
 
+import struct
 from functools import lru_cache
 from typing import Optional
 
@@ -20,10 +21,11 @@ _SECRET = bytes.fromhex(
     "a8fa763fe39c343ff9dcbbc7c70b4f1d8a51e04bcdb45931c89f7ec9d9787364"
     "eac5ac8334d3ebc3"
 )
+_SECRET_FOR_3, _SECRET_FOR_8 = 0x87275A9B, 0xC73AB174C5ECD5A2  # folded, by size of key
 
-
-def _read(data: bytes, at: int, size: int = 8) -> int:
-    return int.from_bytes(data[at : at + size], "little")
+_read_half = struct.Struct("<I").unpack_from
+_read_word = struct.Struct("<Q").unpack_from
+_read_pair = struct.Struct("<QQ").unpack_from
 
 
 def _fold(a: int, b: int) -> int:
@@ -37,10 +39,9 @@ def _avalanche(h: int) -> int:
 
 
 def _mix(data: bytes, at: int, secret: int, seed: int) -> int:
-    return _fold(
-        _read(data, at) ^ (_read(_SECRET, secret) + seed & _WORD),
-        _read(data, at + 8) ^ (_read(_SECRET, secret + 8) - seed & _WORD),
-    )
+    low, high = _read_pair(data, at)
+    first, second = _read_pair(_SECRET, secret)
+    return _fold(low ^ (first + seed & _WORD), high ^ (second - seed & _WORD))
 
 
 def _hash_long(key: bytes, seed: int) -> int:
@@ -66,20 +67,20 @@ def hash64(key: bytes, seed: int) -> int:
     if size > 16:
         return _hash_long(key, seed)
     if size > 8:
-        low = _read(key, 0) ^ (0x6782737BEA4239B9 + seed & _WORD)
-        high = _read(key, size - 8) ^ (0xAF56BC3B0996523A - seed & _WORD)
+        low = _read_word(key)[0] ^ (0x6782737BEA4239B9 + seed & _WORD)
+        high = _read_word(key, size - 8)[0] ^ (0xAF56BC3B0996523A - seed & _WORD)
         swapped = int.from_bytes(low.to_bytes(8, "little"), "big")
         return _avalanche(size + swapped + high + _fold(low, high) & _WORD)
     if size > 3:
         seed ^= int.from_bytes((seed & 0xFFFFFFFF).to_bytes(4, "little"), "big") << 32
-        h = _read(key, size - 4, 4) + (_read(key, 0, 4) << 32)
-        h ^= (_read(_SECRET, 8) ^ _read(_SECRET, 16)) - seed & _WORD
+        h = _read_half(key, size - 4)[0] + (_read_half(key)[0] << 32)
+        h ^= _SECRET_FOR_8 - seed & _WORD
         h ^= (h << 49 | h >> 15) & _WORD ^ (h << 24 | h >> 40) & _WORD
         h = h * 0x9FB21C651E98DF25 & _WORD
         h = (h ^ (h >> 35) + size) * 0x9FB21C651E98DF25 & _WORD
         return h ^ h >> 28
     h = key[0] << 16 | key[size >> 1] << 24 | key[-1] | size << 8
-    h ^= (_read(_SECRET, 0, 4) ^ _read(_SECRET, 4, 4)) + seed & _WORD
+    h ^= _SECRET_FOR_3 + seed & _WORD
     h = (h ^ h >> 33) * 0xC2B2AE3D27D4EB4F & _WORD
     h = (h ^ h >> 29) * 0x165667B19E3779F9 & _WORD
     return h ^ h >> 32

@@ -3,7 +3,8 @@
 
 from __future__ import annotations
 
-from typing import Awaitable, Callable, Dict
+from functools import lru_cache
+from typing import Awaitable, Callable, Dict, Tuple
 
 from ._reply import Reply
 
@@ -40,8 +41,7 @@ class ResponseReader:
             if not first.startswith("HTTP/1."):
                 raise ProtocolError("the server does not speak HTTP/1.1")
             status = _parse_number(first[9:12])
-        fields = (line.partition(":") for line in lines)
-        headers = {name.lower(): value.strip(" ") for name, _, value in fields}
+        headers = dict(map(_parse_field, lines))
         keeps = first[7] != "0" and headers.get("connection", "").lower() != "close"
         if is_head or status in (204, 304):
             body = b""
@@ -101,6 +101,12 @@ class ResponseReader:
             rest += data
         self._buffer = bytes(rest)
         return await self._read_exactly(len(rest))
+
+
+@lru_cache(64)  # most lines are the same in each response
+def _parse_field(line: str) -> Tuple[str, str]:
+    name, _, value = line.partition(":")
+    return name.lower(), value.strip(" ")
 
 
 def _is_chunked(headers: Dict[str, str]) -> bool:

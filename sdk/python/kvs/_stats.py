@@ -40,22 +40,24 @@ class Stats:
         return _AVERAGES.divide(self.sum, self.number_count)
 
 
-_NOTHING = Stats()
 _NO_FIGURES: Dict[str, Any] = {"count": 0, "sum": 0}
 
 
-def _with_group(total: Stats, group: Dict[str, Any]) -> Stats:
-    more = group["stats"][0] if group["stats"] else _NO_FIGURES
-    is_whole = isinstance(total.sum, int) and isinstance(more["sum"], int)
-    least, most = more.get("min", total.min), more.get("max", total.max)
+def _stats_of(group: Dict[str, Any]) -> Stats:
+    own = group["stats"][0] if group["stats"] else _NO_FIGURES
     return Stats(
-        total.count + group["count"],
-        total.number_count + more["count"],
-        total.sum + more["sum"]
-        if is_whole
-        else _ARITHMETIC.add(total.sum, more["sum"]),
-        least if total.min is None else min(total.min, least),
-        most if total.max is None else max(total.max, most),
+        group["count"], own["count"], own["sum"], own.get("min"), own.get("max")
+    )
+
+
+def _joined(a: Stats, b: Stats) -> Stats:
+    is_whole = isinstance(a.sum, int) and isinstance(b.sum, int)
+    return Stats(
+        a.count + b.count,
+        a.number_count + b.number_count,
+        a.sum + b.sum if is_whole else _ARITHMETIC.add(a.sum, b.sum),
+        min((n for n in (a.min, b.min) if n is not None), default=None),
+        max((n for n in (a.max, b.max) if n is not None), default=None),
     )
 
 
@@ -73,4 +75,5 @@ def add_groups(
                 "group_by finds both booleans and the numbers 0 or 1, which a dict "
                 "cannot tell apart: leave one kind out with `where`"
             )
-        totals[by] = _with_group(totals.get(by, _NOTHING), group)
+        stats = _stats_of(group)
+        totals[by] = _joined(totals[by], stats) if by in totals else stats
