@@ -10,6 +10,7 @@ if(TARGET consensus-raft AND TARGET service-backup AND TARGET transport-resp AND
   kvs_pytest(quorum test_quorum.py)
   if(TARGET transport-grpc)
     kvs_pytest(refusals test_refusals.py)
+    kvs_pytest(regions test_regions.py TIMEOUT 600)
     kvs_pytest(restarts test_restarts.py TIMEOUT 600)
     kvs_pytest(restarts_long test_restarts.py LABELS long TIMEOUT 3000 ARGS -k generated)
     set_property(TEST status_restarts_long APPEND PROPERTY ENVIRONMENT SEED_COUNT=20)
