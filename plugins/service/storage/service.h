@@ -261,6 +261,7 @@ struct storage {
     _Atomic uint64_t paid_until_ns; /* new replicas may fetch again at this time (pace.c) */
     _Atomic uint64_t paid_rate;     /* the bytes per second that this was computed with */
     _Atomic uint64_t link_free_ns;  /* copies may use a link to a far zone again at this time */
+    _Atomic uint64_t link_need_ns;  /* how long a read has kept that link busy of late, or 0 */
     /* The last round trip to each other_zone of the map, or 0 (node/ping.c). [0] stays 0. */
     _Atomic uint64_t trips_us[1 + OTHER_ZONE_MAX];
     /* Strong reads of replicated partitions are allowed until this time (R14). */

@@ -15,9 +15,8 @@
 #include "replica/channel.h"
 #include "replica/wire.h"
 
-#define OPEN_NS     UINT64_C(5000000000) /* after the last records */
-#define PAUSE_NS    1000000000u
-#define LARGE_BYTES (128u << 10)
+#define OPEN_NS  UINT64_C(5000000000) /* after the last records */
+#define PAUSE_NS 1000000000u
 
 static const struct kvs_mem_tag lanes_memory = {"storage.lanes"};
 
@@ -162,7 +161,7 @@ void lanes_heard(struct loop *l, const char *id, size_t bytes)
     p = pipeline_of(l, id);
     p = p != NULL ? p : pipeline_new(l, id);
     p->news_ns = kvs_mono_ns(l->svc->host);
-    if (bytes >= LARGE_BYTES) {
+    if (bytes >= LANE_BYTES) {
         p->paused_until_ns = p->news_ns + PAUSE_NS;
     }
 }

@@ -9,11 +9,13 @@
  *
  * A link to a far zone may be much narrower than that rate. So after each read from there, copies
  * also pause for as long as it has taken beyond a round trip, and leave half of the link to
- * writes. */
+ * writes. A page reserves the link for as long as recent ones needed, so that several are on their
+ * way only if the link is wide. */
 #include "replica/replica.h"
 
 #define WAIT_NS_MAX 60000000000u /* wait at most a minute, however low the rate */
 #define LINK_NS_MAX 5000000000u
+#define LINK_NS_NEW 500000000u /* what a read is assumed to need before one was measured */
 
 void pace_pay(struct loop *l, uint64_t bytes)
 {
@@ -48,17 +50,41 @@ static uint64_t rate_wait_ms(const struct loop *l)
     return (until - now) / 1000000u;
 }
 
+static uint64_t link_need_ns(struct storage *s)
+{
+    uint64_t need_ns = atomic_load_explicit(&s->link_need_ns, memory_order_relaxed);
+
+    return need_ns != 0 ? need_ns : LINK_NS_NEW;
+}
+
 void pace_link(struct part *part, const char *id, uint64_t asked_ns)
 {
     struct storage *s = part->svc;
     uint64_t trip_ns = node_trip_us(s, s->loops[part->loop].map, id) * 1000u;
-    uint64_t now = kvs_mono_ns(s->host), busy_ns = now - asked_ns;
+    uint64_t now = kvs_mono_ns(s->host), busy_ns;
 
-    if (trip_ns >= TRIP_FAR_US * UINT64_C(1000) && busy_ns > trip_ns) {
-        atomic_store_explicit(&s->link_free_ns,
-                              now + timing_at_most(busy_ns - trip_ns, LINK_NS_MAX),
-                              memory_order_relaxed);
+    if (trip_ns < TRIP_FAR_US * UINT64_C(1000)) {
+        return;
     }
+    busy_ns = timing_at_most(timing_at_least(now - asked_ns, trip_ns + 1) - trip_ns, LINK_NS_MAX);
+    atomic_store_explicit(&s->link_free_ns, now + busy_ns, memory_order_relaxed);
+    /* It falls slowly, because the last page of a partition is short. */
+    atomic_store_explicit(&s->link_need_ns, timing_at_least(busy_ns, link_need_ns(s) / 4 * 3),
+                          memory_order_relaxed);
+}
+
+int pace_link_take(struct part *part)
+{
+    struct storage *s = part->svc;
+    uint64_t until = atomic_load_explicit(&s->link_free_ns, memory_order_relaxed);
+    uint64_t now = kvs_mono_ns(s->host);
+
+    if (!pace_is_far(part)) {
+        return 1;
+    }
+    return until <= now && atomic_compare_exchange_strong_explicit(
+                               &s->link_free_ns, &until, now + 2 * link_need_ns(s),
+                               memory_order_relaxed, memory_order_relaxed);
 }
 
 int pace_is_far(const struct part *part)

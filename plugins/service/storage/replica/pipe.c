@@ -4,7 +4,10 @@
  * lanes.c for the follower. None of this counts for a commit: only positions acknowledge records.
  *
  * Responses leave at an even pace, so that a burst of writes does not use up all requests, and
- * leave the next write waiting for a whole round trip. */
+ * leave the next write waiting for a whole round trip.
+ *
+ * Large responses are left to the fetcher, which has one request at a time. On a narrow link they
+ * would be overtaken or seem lost, and be sent again. */
 #include "replica/fetch.h"
 
 #define TURNS_PER_TRIP 5u
@@ -19,9 +22,17 @@ static uint64_t pipe_next(const struct replica *r, uint64_t offset, uint64_t now
     return now_ns - r->pipe.sent_ns < LOST_NS ? timing_at_least(has, r->pipe.sent) : has;
 }
 
-static int has_unclaimed(const struct part *part, const struct replica *r, uint64_t offset,
-                         uint64_t now_ns)
+static int is_for_fetcher(const struct fetch *f, const struct replica *r)
 {
+    return f->is_lane && r->match < r->pipe.large_end;
+}
+
+static int has_unclaimed(const struct fetch *f, const struct part *part, const struct replica *r,
+                         uint64_t offset, uint64_t now_ns)
+{
+    if (is_for_fetcher(f, r)) {
+        return 0;
+    }
     return partition_sealed(part->partition) >
            timing_at_least(pipe_next(r, offset, now_ns), r->pipe.claimed);
 }
@@ -114,7 +125,7 @@ static void piped_look(struct fetch_share *sh, const struct fetch_position *at)
         lead_asked_to_shrink(part, at->offset, f->shrink);
     }
     sh->hw_news |= !f->is_lane && partition_hw(part->partition) > at->hw;
-    if (has_unclaimed(part, r, at->offset, now_ns)) {
+    if (has_unclaimed(f, part, r, at->offset, now_ns)) {
         uint64_t turn_ns = pipe_claim(part, r, f->trip_ns, now_ns);
 
         sh->is_due |= turn_ns == 0;
@@ -135,12 +146,22 @@ static int piped_answer(struct fetch_share *sh, struct part *part, struct replic
     struct kvs_slice batches = {0};
     int rc = 0;
 
-    if (sh->given < f->share_bytes || sh->given == 0) {
+    if ((sh->given < f->share_bytes || sh->given == 0) && !is_for_fetcher(f, r)) {
         rc = partition_fetch(p, from, sh->each, &sh->out);
     }
     if (rc == 0 && sh->out.len > begun) {
+        size_t size;
+
         batches = kvs_slice(sh->out.ptr + begun, sh->out.len - begun);
-        sh->given += fetch_batches_limit(&batches, sh->each);
+        size = fetch_batches_limit(&batches, sh->each);
+
+        if (sh->given + size >= LANE_BYTES) {
+            r->pipe.large_end = partition_sealed(p);
+        }
+        if (is_for_fetcher(f, r)) {
+            batches.len = size = 0;
+        }
+        sh->given += size;
     }
     pipe_answered(part, r, batches, f->trip_ns, now_ns);
     sh->out.len = where;
@@ -182,7 +203,7 @@ int pipe_has_news(const struct fetch_share *sh)
         const struct part *part = part_of(sh, at);
         const struct replica *r = piped_of(sh, part, at);
 
-        if (r != NULL ? has_unclaimed(part, r, at->offset, now_ns)
+        if (r != NULL ? has_unclaimed(sh->fetch, part, r, at->offset, now_ns)
                       : !sh->fetch->is_lane && !is_ahead(part, at)) {
             return 1;
         }

@@ -34,10 +34,14 @@ struct replica {
         uint64_t sent, sent_ns; /* the end of what is on its way, and when the last of it left */
         uint64_t claimed;       /* a request is about to take the records below this offset */
         uint64_t turn_ns;       /* when the responses so far are due at an even pace */
+        uint64_t large_end;     /* lanes get nothing until the records below are acknowledged */
         uint64_t again_ns;      /* when it last began again with what is not acknowledged */
     } pipe;
     uint32_t is_slow, is_idle; /* is_idle: its last fetch had FETCH_IDLE */
     uint32_t in_isr, adding, removing;
+    /* R4: the high watermark at its last fetch, and when commits last began to wait for it. */
+    uint64_t hw_seen, awaited_ns;
+    uint32_t is_awaited;
     uint32_t is_full;     /* its last fetch had FETCH_DISK_FULL */
     uint32_t is_left_out; /* R18: it belongs in the ISR only if min ISR needs it */
     uint32_t upkeeps; /* calls of lead_upkeep since its last fetch; few if this loop was paused */
@@ -454,6 +458,7 @@ void follow_end(struct loop *l);
 /* ---- lanes.c: R27 on the follower ------------------------------------------------------------ */
 
 #define LANE_COUNT 7u
+#define LANE_BYTES (128u << 10) /* a lane carries less than this at a time */
 
 /* Called when the fetcher of this leader has got records. If it is far away, that opens lanes. */
 void lanes_heard(struct loop *l, const char *id, size_t bytes);
@@ -531,6 +536,8 @@ uint64_t filling_pause_ms(struct part *part);
 void pace_pay(struct loop *l, uint64_t bytes);
 /* Records that a copy has used the link to this server since then. */
 void pace_link(struct part *part, const char *id, uint64_t asked_ns);
+/* Called before a page is requested. Returns 0 if another copy has the link to a far zone now. */
+int pace_link_take(struct part *part);
 /* Whether this replica gets its copy from a far zone. */
 int pace_is_far(const struct part *part);
 /* How long this replica has to wait before it reads more: for the rate limit, or for memory. */
