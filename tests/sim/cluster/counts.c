@@ -190,7 +190,8 @@ static void documents_put(struct world *w)
             PARAMS("table", "counts", "key", numbered("c", i, ""), "If-None-Match", "*");
         const char *value = numbered("{\"id\":\"c", i, "\",\"n\":0}");
 
-        for (; !w->counts->is_put[i]; world_run(w, 200)) {
+        /* A disk may fail already. After a fork, clients hear nothing more (late.c). */
+        for (; !w->counts->is_put[i] && !w->has_forked; world_run(w, 200)) {
             wire_ask(w, world_server(w), "items.put", params, value, "application/json", on_put,
                      w->counts);
         }
