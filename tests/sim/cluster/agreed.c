@@ -324,6 +324,10 @@ static void elect(struct agreed *log)
         if (m == NULL || !m->started || !has_majority(w, k) || is_outrun(w, k)) {
             continue;
         }
+        /* What a silent region has proposed cannot have reached the others. */
+        if (w->conf->regions && former != NULL && !hear_each_other(w, former->node->index, k)) {
+            former = NULL;
+        }
         for (struct proposal *o = former == NULL ? NULL : former->proposals;
              o != NULL && world_random(w, 2) == 0; o = o->next) {
             if (!o->is_agreed && o->entry.len > 0) { /* the new leader has it */

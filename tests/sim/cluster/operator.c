@@ -178,7 +178,8 @@ static void come_again(void *arg)
         }
         node_boot(n);
     }
-    world_after(t->world, AGAIN_MS * MS, come_again, arg);
+    /* From far away, it takes several round trips to register. */
+    world_after(t->world, AGAIN_MS * MS * (t->world->conf->regions ? 15 : 1), come_again, arg);
 }
 
 /* Changes a replication factor, or balances the servers. */

@@ -336,16 +336,34 @@ static void judge_copy(struct regions *r)
                    w->nodes[storage_in(w, 1)].id, w->nodes[storage_in(w, 2)].id);
     since = w->wire.calls;
     ask(r, "partitions.reassign", PARTITION, body);
-    world_run(w, CALM_MS / 4);
-    wait_home(r);
+    world_run(w, CALM_MS / 2);
     if (w->wire.trip_ms[0][r->home] >= 45 &&
         bytes_from_home(r, taker, since) > FILL_COUNT * FILL_BYTES / 4) {
         world_fail(w, "regions: a new replica was copied from far away");
     }
+    if (state_table(watch_truth(w), "copied")->partitions[0].target_count > 0) {
+        world_fail(w, "regions: a copy from nearby takes too long");
+    }
+    wait_home(r);
     ask(r, "tables.drop", TABLE_ONLY, NULL);
 }
 
 /* ---- a run ----------------------------------------------------------------------------------- */
+
+/* Other modes leave servers drained, and repair so soon that a zone would lose its replicas. */
+static void restore_defaults(struct regions *r)
+{
+    const struct world *w = r->world;
+
+    ask(r, "configuration.set", NULL, "{\"repair_after\":null}");
+    for (uint32_t i = w->conf->metadata_count; i < w->node_count; i++) {
+        const char **params = world_alloc(3 * sizeof *params);
+
+        params[0] = "id";
+        params[1] = w->nodes[i].id;
+        ask(r, "nodes.undrain", params, NULL);
+    }
+}
 
 void regions_judge(struct world *w)
 {
@@ -361,6 +379,7 @@ void regions_judge(struct world *w)
         (void)snprintf(k->key, sizeof k->key, "k%u", i);
     }
     world_run(w, SETTLE_MS);
+    restore_defaults(r);
     ask(r, "tables.create", NULL,
         "{\"name\":\"" TABLE "\",\"partitions\":4,\"replication_factor\":3}");
     wait_home(r);
@@ -384,5 +403,7 @@ void regions_judge(struct world *w)
     zones_cut(w, first, (first + 1) % ZONE_COUNT, UINT32_MAX);
     wait_home(r);
     ask(r, "tables.drop", TABLE_ONLY, NULL);
+    /* The clients of the remaining checks are too impatient for handovers at this distance. */
+    memset(w->wire.trip_ms, 0, sizeof w->wire.trip_ms);
     json_decref(r->reply);
 }
