@@ -62,7 +62,7 @@ export interface Suggestion {
 
 export interface ZoneOutlook {
   name: string;
-  can_be_lost: boolean | null; // null: that depends on voters whose zone is not set
+  can_be_lost: boolean | null; // null: that depends on servers whose zone is not set
   risks: Suggestion[];
 }
 

@@ -249,7 +249,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "string "
      "(The partition that decides the transaction which holds items of this table.)}], "
      "zones?: [{name: string, can_be_lost: boolean|null (Whether all reads and writes would go on "
-     "without this zone now. It is null if that depends on voters whose zone is not set.), "
+     "without this zone now. It is null if that depends on servers whose zone is not set.), "
      "risks: [{code: string, text: string, advice?: string, command?: string}] (Why not, and what "
      "to do.)}] (Only if there are several.), "
      "tolerates?: {server: boolean, zone: boolean} (Whether all writes would go on after the loss "

@@ -158,6 +158,9 @@ struct zone_loss {
 /* Fills in one loss for each zone of zones_number, and after these one for all zones that have no
  * storage servers. */
 void zones_losses(const struct meta_state *s, struct zone_loss ret[META_NODE_MAX + 1]);
+/* The partitions that would refuse writes if the servers without a zone were lost together with
+ * this zone; 0 if all running servers have a zone. */
+uint32_t zones_in_doubt(const struct meta_state *s, const char *zone);
 /* Whether a third of the servers are down, or all of a zone that has several. That is more likely
  * to pass than to last, and the others would hardly have room. */
 int zones_in_outage(const struct meta_state *s);

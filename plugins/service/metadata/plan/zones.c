@@ -181,6 +181,32 @@ void zones_losses(const struct meta_state *s, struct zone_loss ret[META_NODE_MAX
     }
 }
 
+uint32_t zones_in_doubt(const struct meta_state *s, const char *zone)
+{
+    uint8_t is_outside[META_NODE_MAX];
+    uint32_t count = 0;
+    int is_any_unknown = 0;
+
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        is_outside[i] = s->nodes[i].rack[0] != '\0' && strcmp(s->nodes[i].rack, zone) != 0;
+        is_any_unknown |= s->nodes[i].rack[0] == '\0' && state_is_live(&s->nodes[i]);
+    }
+    for (uint32_t k = 0; is_any_unknown && k < s->table_count; k++) {
+        const struct meta_table *t = s->tables[k];
+
+        for (uint32_t i = 0; i < t->spec.partitions && !state_is_copy(t); i++) {
+            const struct slots isr = state_slots_in(&t->partitions[i], IN_ISR);
+            uint32_t left = 0;
+
+            for (uint8_t r = 0; r < isr.count; r++) {
+                left += is_outside[isr.at[r]];
+            }
+            count += left < t->spec.min_isr;
+        }
+    }
+    return count;
+}
+
 /* ---- outages --------------------------------------------------------------------------------- */
 
 int zones_in_outage(const struct meta_state *s)
