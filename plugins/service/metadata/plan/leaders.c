@@ -4,13 +4,9 @@
  * themselves (machine/election.c); this moves the leaders that were elected while it was down. */
 #include "metadata.h"
 
-#define RETURNS_MAX 6u /* each further loss of its session doubles the wait of a server */
-
 /* Whether a server has been up for long enough that it will probably stay. */
 static int has_settled(const struct metadata *self, uint32_t slot)
 {
-    uint64_t returns = timing_at_most(self->nodes[slot].conduct.returns, RETURNS_MAX);
-    uint64_t calm_ms = timing_calm_ms(metadata_timing(self)) << (returns > 0 ? returns - 1 : 0);
     uint64_t now_ms = kvs_now_ms(self->host),
              since_ms = self->view->state.nodes[slot].registered_at;
     uint64_t silent_ms = (kvs_mono_ns(self->host) - self->nodes[slot].heard_ns) / NS_PER_MS;
@@ -18,7 +14,7 @@ static int has_settled(const struct metadata *self, uint32_t slot)
     if (silent_ms > timing_horizon_ms(metadata_timing(self))) {
         return 0;
     }
-    return now_ms < since_ms || now_ms - since_ms >= calm_ms;
+    return now_ms < since_ms || now_ms - since_ms >= sideline_settling_ms(self, slot);
 }
 
 /* The slots of the servers that should take leaderships now; NULL: there are none. */

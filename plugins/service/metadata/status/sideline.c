@@ -75,6 +75,37 @@ static int is_within(uint64_t then_ns, uint64_t ms, uint64_t now)
     return then_ns != 0 && now - then_ns < ms * NS_PER_MS;
 }
 
+static uint32_t doublings(const struct failures *f)
+{
+    return f->count > 0 ? f->count - 1 : 0;
+}
+
+uint64_t sideline_settling_ms(const struct metadata *self, uint32_t slot)
+{
+    return timing_calm_ms(metadata_timing(self)) << doublings(&self->nodes[slot].conduct.failures);
+}
+
+/* R15: notes a new session of a server. If it has ended the former one in order, it starts afresh.
+ * The time for a relapse grows with the wait, or a server that fails when it leads would never
+ * relapse. */
+static void failures_update(struct metadata *self, uint32_t slot, uint64_t now)
+{
+    struct conduct *c = &self->nodes[slot].conduct;
+    struct failures *f = &c->failures;
+
+    if (!c->is_lost) {
+        *f = (struct failures){0};
+        return;
+    }
+    if (!is_within(f->ended_ns, timing_relapse_ms(metadata_timing(self)) << doublings(f), now)) {
+        f->count = 0;
+    }
+    f->count += doublings(f) < RELAPSES_MAX;
+    f->ended_ns = now;
+    KVS_LOG(self->host, KVS_LOG_INFO, "node_returned", "node=%s failures=%u settling_ms=%" PRIu64,
+            self->view->state.nodes[slot].id, f->count, sideline_settling_ms(self, slot));
+}
+
 /* Counts lost sessions and relapses. A restart clears both, and free space is no matter of luck. */
 static void conduct_update(struct node_watch *w, const struct meta_node *n, struct timing t,
                            uint64_t now)
@@ -84,7 +115,7 @@ static void conduct_update(struct node_watch *w, const struct meta_node *n, stru
     uint64_t relapse_ms = timing_relapse_ms(t) << c->relapses;
 
     if (c->node_epoch == 0 || c->incarnation != n->incarnation) {
-        *c = (struct conduct){.incarnation = n->incarnation};
+        *c = (struct conduct){.incarnation = n->incarnation, .failures = c->failures};
     } else if (c->node_epoch != n->node_epoch && c->is_lost) {
         c->returns = is_within(c->returned_ns, relapse_ms, now) ? c->returns + 1 : 1;
         c->returned_ns = now;
@@ -197,6 +228,9 @@ static void judge(struct metadata *self, uint32_t slot, int pardons, uint64_t no
                  traffic_sync_us(self, slot) / 1000 >= timing_bad_sync_ms(t);
     uint32_t bits;
 
+    if (c->node_epoch != n->node_epoch) {
+        failures_update(self, slot, now);
+    }
     conduct_update(&self->nodes[slot], n, t, now);
     c->has_bad_disk = (uint32_t)has_held(&c->bad_disk_ns, is_bad, t.session_ms, now);
     bits = verdicts_find(self, slot, pardons, now);

@@ -41,11 +41,18 @@ struct conduct {
     uint32_t returns, relapses;         /* how often either has happened in a row */
     uint32_t has_bad_disk;              /* it has been so for a session */
     uint32_t was_sidelined, is_lost;
+    /* R15: sessions that it has lost in a row. Unlike the rest, they outlast a restart. */
+    struct failures {
+        uint64_t ended_ns; /* when it returned from the last one */
+        uint32_t count;
+    } failures;
 };
 
 /* ---- sideline.c ------------------------------------------------------------------------------ */
 
 void sideline_tick(struct metadata *self, uint64_t now); /* only on the leader */
+/* R15: for how long a server must be up before it takes leaderships for its zone. */
+uint64_t sideline_settling_ms(const struct metadata *self, uint32_t slot);
 /* Lets sidelined servers that are well return at once. */
 void sideline_pardon(struct metadata *self);
 /* Why a server is sidelined, for the map and for events; NULL if it is not. */
