@@ -489,16 +489,22 @@ static int prefers_another(const struct meta_state *s, const struct meta_table *
            state_is_in(p, slot, IN_ISR) && is_fittest(s, t, p, slot);
 }
 
+int32_t state_heir(const struct meta_state *s, const struct meta_table *t,
+                   const struct meta_partition *p)
+{
+    return !p->handed && prefers_another(s, t, p) ? (int32_t)state_preferred(s, t, p) : -1;
+}
+
 int32_t state_zone_heir(const struct meta_state *s, const struct meta_table *t,
                         const struct meta_partition *p)
 {
-    uint32_t slot;
+    int32_t slot;
 
-    if (p->leader < 0 || p->handed || state_in_leader_zone(s, t, (uint32_t)p->leader)) {
+    if (p->leader < 0 || state_in_leader_zone(s, t, (uint32_t)p->leader)) {
         return -1;
     }
-    slot = state_preferred(s, t, p);
-    return state_in_leader_zone(s, t, slot) && prefers_another(s, t, p) ? (int32_t)slot : -1;
+    slot = state_heir(s, t, p);
+    return slot >= 0 && state_in_leader_zone(s, t, (uint32_t)slot) ? slot : -1;
 }
 
 /* R15: {"op":"leaders.gather","nodes":[slot..],"max":n}: these nodes take the leaderships that

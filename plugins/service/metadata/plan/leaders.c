@@ -58,6 +58,24 @@ void leaders_tick(struct metadata *self)
     }
 }
 
+int leaders_must_wait(const struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        const struct meta_table *t = s->tables[k];
+
+        for (uint32_t i = 0; state_leader_zone(s, t)[0] != '\0' && i < t->spec.partitions; i++) {
+            int32_t heir = state_heir(s, t, &t->partitions[i]);
+
+            if (heir >= 0 && !has_settled(self, (uint32_t)heir)) {
+                return 1;
+            }
+        }
+    }
+    return 0;
+}
+
 /* ---- a zone that does not exist -------------------------------------------------------------- */
 
 /* Such a name is no error, because the servers may join later, and a backup may be restored into a
