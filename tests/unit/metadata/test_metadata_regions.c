@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * R14 and R15 with zones that are far apart: leader_zone, and longer leases. Each node has a zone
- * of its own name, and each step continues from a snapshot. */
+ * R14 and R15 with zones that are far apart: leader_zone, and longer leases. In most cases, each
+ * node has a zone of its own name, and each step continues from a snapshot. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 
 #define PARTITIONS 6u
 
-enum { A, B, C };
+enum { A, B, C, D };
 
 static void reload(struct metadata_world *w)
 {
@@ -116,6 +116,48 @@ static void test_leader_zone__unknown_or_invalid__changes_no_leader(void **state
     assert_false(setting_is_set(&w->s, SETTING_REPAIR_AFTER));
 }
 
+/* Creates a table with four replicas on a and c in zone x, and on b and d in zone y. */
+static void two_zones(struct metadata_world *w, const char *settings)
+{
+    w->rules = KVS_LEVEL_REGIONS;
+    for (uint32_t i = 0; i < 4; i++) {
+        assert_int_equal(metadata_start(w, metadata_name(i), i % 2 == 0 ? "x" : "y", 0), 0);
+    }
+    assert_int_equal(set(w, settings), 0);
+    metadata_table(w, 4, 2, "\"partitions\":32");
+}
+
+static void assert_shared(struct metadata_world *w, int32_t one, int32_t other)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < 32; i++) {
+        int32_t leader = metadata_partition(w, i)->leader;
+
+        assert_true(leader == one || leader == other);
+        count += leader == one;
+    }
+    assert_in_range(count, 15, 17);
+    assert_int_equal(state_leader_imbalance(&w->s), 0);
+}
+
+static void test_leader_zone__two_servers__share_a_new_table(void **state)
+{
+    two_zones(*state, "{\"leader_zone\":\"x\"}");
+    assert_shared(*state, A, C);
+}
+
+static void test_leader_zone__two_servers__share_an_older_table(void **state)
+{
+    struct metadata_world *w = *state;
+
+    two_zones(w, "{}");
+    assert_int_equal(set(w, "{\"leader_zone\":\"y\"}"), 0);
+    gather(w, B, 32);
+    gather(w, D, 32);
+    assert_shared(w, B, D);
+}
+
 static void test_far__lease__is_longer_but_ends_before_a_session(void **state)
 {
     struct metadata_world *w = cluster(state, "{}", NULL);
@@ -142,6 +184,8 @@ int main(void)
         TEST(test_leader_zone__failover__stays_within_it),
         TEST(test_leader_zone__return__needs_sync_and_a_command),
         TEST(test_leader_zone__unknown_or_invalid__changes_no_leader),
+        TEST(test_leader_zone__two_servers__share_a_new_table),
+        TEST(test_leader_zone__two_servers__share_an_older_table),
         TEST(test_far__lease__is_longer_but_ends_before_a_session),
     };
 

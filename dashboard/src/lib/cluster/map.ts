@@ -71,6 +71,8 @@ function sort(map: ClusterMap): Partition[] {
       const needed = Math.max(table.min_in_sync_replicas, p.awaited ?? 0);
       const zone = table.leader_zone || map.settings?.leader_zone;
       const isInZone = (id: string) => zones.get(id) === zone && p.isr.includes(id);
+      // If the first replica is elsewhere, the servers of the zone take turns, so any one will do.
+      const choices = [p.replicas[0]!, p.leader ?? '', ...p.replicas];
 
       list.push({
         name: `${table.name}/${p.partition}`,
@@ -81,7 +83,7 @@ function sort(map: ClusterMap): Partition[] {
         leaderEpoch: p.leader_epoch,
         partitionEpoch: p.partition_epoch,
         replicas: p.replicas,
-        preferred: (zone && p.replicas.find(isInZone)) || p.replicas[0]!,
+        preferred: (zone && choices.find(isInZone)) || p.replicas[0]!,
         isr: p.isr,
         elr: p.elr,
         adding: p.adding,

@@ -5,6 +5,8 @@
  * The ISR contains only nodes with a live session: fencing removes a node (R3). */
 #include "machine.h"
 
+#define GOLDEN_RATIO 0x9e3779b9u /* its fraction, in units of 2^-32 */
+
 /* ---- epochs ---------------------------------------------------------------------------------- */
 
 #define YEAR_2026_MS UINT64_C(1767225600000)
@@ -143,6 +145,26 @@ static struct slots candidates_of(const struct meta_state *s, const struct meta_
     return in_zone.count > 0 ? in_zone : all;
 }
 
+/* Steps of the golden ratio spread any run of partitions evenly, and also every n-th of them, so
+ * the leaderships of a server reach all its loops. */
+uint32_t state_zone_choice(const struct meta_table *t, uint32_t partition, struct slots in_zone)
+{
+    uint32_t turn = (t->id + partition) * GOLDEN_RATIO;
+    uint32_t wanted = (uint32_t)((uint64_t)turn * in_zone.count >> 32);
+
+    for (uint8_t i = 1; i < in_zone.count; i++) {
+        uint32_t rank = 0;
+
+        for (uint8_t k = 0; k < in_zone.count; k++) {
+            rank += in_zone.at[k] < in_zone.at[i];
+        }
+        if (rank == wanted) {
+            return in_zone.at[i];
+        }
+    }
+    return in_zone.at[0];
+}
+
 uint32_t state_preferred(const struct meta_state *s, const struct meta_table *t,
                          const struct meta_partition *p)
 {
@@ -152,7 +174,11 @@ uint32_t state_preferred(const struct meta_state *s, const struct meta_table *t,
         return p->replicas[0];
     }
     best = candidates_of(s, t, p, state_slots_in(p, IN_ISR), NODE_ACTIVE);
-    return best.count > 0 && state_in_leader_zone(s, t, best.at[0]) ? best.at[0] : p->replicas[0];
+    if (best.count == 0 || best.at[0] == p->replicas[0] ||
+        !state_in_leader_zone(s, t, best.at[0])) {
+        return p->replicas[0];
+    }
+    return state_zone_choice(t, (uint32_t)(p - t->partitions), best);
 }
 
 /* R7: chooses among the candidates: the first replica, otherwise the node that leads the fewest
