@@ -4,8 +4,12 @@
  * heartbeats. The shortest report for a pair of zones counts, so one slow server is no distance.
  *
  * R14: while zones are far apart, short leases would end before they are renewed. The leader then
- * notes that in the state, which makes them longer (setting_default). */
+ * notes that in the state, which makes them longer (setting_default). A lease also depends on the
+ * way from the leader to a majority, which may include a zone that only votes. The leader measures
+ * that itself. */
 #include "metadata.h"
+
+#define SAMPLE_COUNT 5u /* the shortest of so many barriers counts, so a pause is no distance */
 
 static void trip_note(json_t *trips, const char *from, const char *to, json_int_t us)
 {
@@ -51,19 +55,31 @@ uint64_t distance_us(const struct metadata *self, const char *zone)
     return longest_us;
 }
 
+void distance_confirmed(struct metadata *self, uint64_t begun_ns)
+{
+    struct distances *d = &self->distances;
+    uint64_t us = (kvs_mono_ns(self->host) - begun_ns) / 1000;
+
+    d->shortest_us = d->sample_count == 0 ? us : timing_at_most(us, d->shortest_us);
+    if (++d->sample_count == SAMPLE_COUNT) {
+        d->quorum_us = timing_distance_us(d->shortest_us);
+        d->sample_count = 0;
+    }
+}
+
 /* Leases become short again only after a while, because a zone that is down has no round trip. */
 void distance_tick(struct metadata *self, uint64_t now)
 {
     const struct meta_state *s = &self->view->state;
     struct distances *d = &self->distances;
-    uint64_t near_ms;
-    int is_far = 0;
+    uint64_t far_us = s->is_far ? TRIP_FAR_US / 2 : TRIP_FAR_US, near_ms;
+    int is_far;
 
     json_decref(d->trips);
     d->trips = trips_gather(self);
+    is_far = self->host->rack[0] != '\0' && metadata_voters(self) > 1 && d->quorum_us >= far_us;
     for (uint32_t i = 0; i < s->node_count; i++) {
-        is_far |=
-            distance_us(self, s->nodes[i].rack) >= (s->is_far ? TRIP_FAR_US / 2 : TRIP_FAR_US);
+        is_far |= distance_us(self, s->nodes[i].rack) >= far_us;
     }
     d->far_ns = is_far ? now : timing_at_least(d->far_ns, self->leader_since_ns);
     near_ms = (now - d->far_ns) / NS_PER_MS;
