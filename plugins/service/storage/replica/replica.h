@@ -39,7 +39,8 @@ struct replica {
     } pipe;
     uint32_t is_slow, is_idle; /* is_idle: its last fetch had FETCH_IDLE */
     uint32_t in_isr, adding, removing;
-    /* R4: the high watermark at its last fetch, and when commits last began to wait for it. */
+    /* R4: the high watermark at its last fetch, or UINT64_MAX if that says nothing about its pace;
+     * and when commits last began to wait for it. */
     uint64_t hw_seen, awaited_ns;
     uint32_t is_awaited;
     uint32_t is_full;     /* its last fetch had FETCH_DISK_FULL */
