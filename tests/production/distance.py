@@ -50,7 +50,12 @@ class Regions:
         self.links |= links
         self.process.stdin.write(json.dumps(self.links).encode() + b"\n")
         self.process.stdin.flush()
-        assert self.process.stdout.readline() == b"done\n"
+        self.carried = json.loads(self.process.stdout.readline())
+
+    def bytes_between(self, a, b):
+        """Returns what the link has carried so far."""
+        self.change()
+        return self.carried.get(link_of(a, b), 0)
 
     def cut_off(self, region):
         self.change(cut=[link_of(region, other) for other in self.names])
@@ -65,6 +70,7 @@ class Carrier:
     def __init__(self, names):
         self.taps = {name: self.open(f"to-{name}") for name in names}
         self.links = {}
+        self.carried = {}  # bytes, by link
         self.homes = {}  # by Ethernet address
         self.frames, self.order = [], itertools.count()  # a heap
         self.free_at, self.last_at = {}, {}  # by direction
@@ -83,6 +89,7 @@ class Carrier:
             begins = max(now, self.free_at.get(way, 0))
             if link in self.links["cut"] or begins - now > QUEUE_S:
                 return
+            self.carried[link] = self.carried.get(link, 0) + len(frame)
             self.free_at[way] = begins + len(frame) / self.links["bytes_per_second"]
             delay = self.links["trips_s"].get(link, 0) / 2 * random.uniform(0.95, 1.05)
             at = max(self.free_at[way] + delay, self.last_at.get(way, 0))
@@ -116,7 +123,7 @@ class Carrier:
                 if not (line := sys.stdin.readline()):
                     return
                 self.links = json.loads(line)
-                print("done", flush=True)
+                print(json.dumps(self.carried), flush=True)
             for name, tap in self.taps.items():
                 if tap in ready:
                     self.take(name)

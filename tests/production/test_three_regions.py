@@ -258,22 +258,21 @@ def test_a_copy_over_a_narrow_link(c):
 @pytest.mark.parametrize("has_lanes", [False, True])
 def test_a_large_value_crosses_a_narrow_link_once(c, has_lanes):
     """It takes the link 1.7 seconds. Lanes are open for five seconds after a write."""
-    table, waits, refusals = f"large-{int(has_lanes)}", [], []
+    table, refusals = f"large-{int(has_lanes)}", []
     c.create(table, partitions=1, max_value_bytes=16 << 20)
     request = f"PUT /v1/tables/{table}/items/"
+    before = c.regions.bytes_between("a", "b")
     c.regions.change(bytes_per_second=20e6 / 8)
     try:
         for _ in range(3):
             time.sleep(7)
             for _ in range(8 if has_lanes else 0):
                 c.patiently(lambda: ask(c, "a", request + "small", "1"))
-            begun = time.monotonic()
             try:
                 ask(c, "a", request + "large", os.urandom(4_000_000), wait_s=30)
             except NotYet as refusal:
                 refusals.append(str(refusal))
-            waits.append(round(time.monotonic() - begun, 1))
     finally:
         c.regions.change(bytes_per_second=1e10)
-    print(f"large puts: {waits} s, {refusals}")
-    assert refusals == [] and max(waits) < 5
+    assert refusals == []
+    assert 1 < (c.regions.bytes_between("a", "b") - before) / (3 * 4_000_000) < 1.33
