@@ -73,7 +73,7 @@ def hash64(key: bytes, seed: int) -> int:
         return _avalanche(size + swapped + high + _fold(low, high) & _WORD)
     if size > 3:
         seed ^= int.from_bytes((seed & 0xFFFFFFFF).to_bytes(4, "little"), "big") << 32
-        h = _read_half(key, size - 4)[0] + (_read_half(key)[0] << 32)
+        h: int = _read_half(key, size - 4)[0] + (_read_half(key)[0] << 32)
         h ^= _SECRET_FOR_8 - seed & _WORD
         h ^= (h << 49 | h >> 15) & _WORD ^ (h << 24 | h >> 40) & _WORD
         h = h * 0x9FB21C651E98DF25 & _WORD
