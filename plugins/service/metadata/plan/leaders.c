@@ -4,6 +4,13 @@
  * themselves (machine/election.c); this moves the leaders that were elected while it was down. */
 #include "metadata.h"
 
+uint64_t leaders_settling_ms(const struct metadata *self, uint32_t slot)
+{
+    uint32_t failures = self->nodes[slot].conduct.failures.count;
+
+    return timing_calm_ms(metadata_timing(self)) << (failures > 0 ? failures - 1 : 0);
+}
+
 /* Whether a server has been up for long enough that it will probably stay. */
 static int has_settled(const struct metadata *self, uint32_t slot)
 {
@@ -14,7 +21,7 @@ static int has_settled(const struct metadata *self, uint32_t slot)
     if (silent_ms > timing_horizon_ms(metadata_timing(self))) {
         return 0;
     }
-    return now_ms < since_ms || now_ms - since_ms >= sideline_settling_ms(self, slot);
+    return now_ms < since_ms || now_ms - since_ms >= leaders_settling_ms(self, slot);
 }
 
 /* The slots of the servers that should take leaderships now; NULL: there are none. */

@@ -9,8 +9,6 @@
  * that itself. */
 #include "metadata.h"
 
-#define SAMPLE_COUNT 5u /* the shortest of so many barriers counts, so a pause is no distance */
-
 static void trip_note(json_t *trips, const char *from, const char *to, json_int_t us)
 {
     json_t *row = json_object_get(trips, from);
@@ -53,18 +51,6 @@ uint64_t distance_us(const struct metadata *self, const char *zone)
             timing_at_least(longest_us, timing_distance_us((uint64_t)json_integer_value(us)));
     }
     return longest_us;
-}
-
-void distance_confirmed(struct metadata *self, uint64_t begun_ns)
-{
-    struct distances *d = &self->distances;
-    uint64_t us = (kvs_mono_ns(self->host) - begun_ns) / 1000;
-
-    d->shortest_us = d->sample_count == 0 ? us : timing_at_most(us, d->shortest_us);
-    if (++d->sample_count == SAMPLE_COUNT) {
-        d->quorum_us = timing_distance_us(d->shortest_us);
-        d->sample_count = 0;
-    }
 }
 
 /* Leases become short again only after a while, because a zone that is down has no round trip. */

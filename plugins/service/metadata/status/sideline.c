@@ -80,11 +80,6 @@ static uint32_t doublings(const struct failures *f)
     return f->count > 0 ? f->count - 1 : 0;
 }
 
-uint64_t sideline_settling_ms(const struct metadata *self, uint32_t slot)
-{
-    return timing_calm_ms(metadata_timing(self)) << doublings(&self->nodes[slot].conduct.failures);
-}
-
 /* R15: notes a new session of a server. If it has ended the former one in order, it starts afresh.
  * The time for a relapse grows with the wait, or a server that fails when it leads would never
  * relapse. */
@@ -103,7 +98,7 @@ static void failures_update(struct metadata *self, uint32_t slot, uint64_t now)
     f->count += doublings(f) < RELAPSES_MAX;
     f->ended_ns = now;
     KVS_LOG(self->host, KVS_LOG_INFO, "node_returned", "node=%s failures=%u settling_ms=%" PRIu64,
-            self->view->state.nodes[slot].id, f->count, sideline_settling_ms(self, slot));
+            self->view->state.nodes[slot].id, f->count, leaders_settling_ms(self, slot));
 }
 
 /* Counts lost sessions and relapses. A restart clears both, and free space is no matter of luck. */

@@ -51,8 +51,6 @@ struct conduct {
 /* ---- sideline.c ------------------------------------------------------------------------------ */
 
 void sideline_tick(struct metadata *self, uint64_t now); /* only on the leader */
-/* R15: for how long a server must be up before it takes leaderships for its zone. */
-uint64_t sideline_settling_ms(const struct metadata *self, uint32_t slot);
 /* Lets sidelined servers that are well return at once. */
 void sideline_pardon(struct metadata *self);
 /* Why a server is sidelined, for the map and for events; NULL if it is not. */
