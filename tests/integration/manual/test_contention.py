@@ -8,6 +8,7 @@ import runpy
 import sys
 import threading
 import time
+import uuid
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -68,12 +69,13 @@ def test_the_readme_sells_its_stock_once(source, url):
     (node,) = (n for n in ast.parse(text).body if isinstance(n, ast.FunctionDef))
     with kvs.connect(url, timeout=PATIENCE) as client:
         client.create_table("store")
-        names = {"kvs": kvs, "store": client.table("store")}
+        names = {"kvs": kvs, "uuid": uuid, "store": client.table("store")}
         exec(ast.unparse(node), names)
         names["store"].put("tea", {"stock": 10})
         buy = partial(succeeds, kvs.ConditionFailed, client.transaction, names["buy"])
         assert sum(at_once([buy] * 30)) == 10
         assert names["store"].get("tea").value == {"stock": 0}
+        assert names["store"].count(prefix="order/") == 10
 
 
 def test_an_update_sells_the_stock_once(load):

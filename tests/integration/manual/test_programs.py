@@ -20,7 +20,7 @@ PATH = {
 }
 PATH_WORDS_MAX = 10_000  # with the tutorial and the concepts, which come before it
 PRINTED = {
-    "orders": "['order/1']\n1 open\n0 open\n",
+    "orders": "[{'state': 'open', 'cents': 450}]\n1 open\n0 open\n",
     "products": """\
 Green tea
 None
