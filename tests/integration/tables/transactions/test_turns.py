@@ -16,6 +16,7 @@ from harness import WAIT_S, until
 from test_forms import COMMIT, op, start
 
 GET, CHECK = op("get", "a", "tea"), op("check", "a", "tea", if_present=True)
+QUERY = {"op": "query", "table": "a", "count": True}
 
 
 @pytest.fixture
@@ -94,6 +95,23 @@ def test_a_repeated_request_keeps_the_turn_of_one_that_was_given_up(server, send
     time.sleep(0.6)  # the server looks for clients that have left every 250 ms
     release(server, "holder")
     assert turns(server, links) == "abc"
+
+
+@pytest.mark.parametrize("first", [GET, QUERY], ids=["an item", "a query"])
+def test_a_turn_is_passed_on_if_earlier_reservations_were_lost(server, send, first):
+    """The table `b` comes later in the order of reservations, and has the busy item."""
+    busy = op("get", "b", "busy")
+    server.must("POST", reserving("holder"), [busy])
+    slow = send("POST", reserving("slow"), [first, busy])
+    other = send("POST", reserving("other"), [first])
+    time.sleep(1)  # so that the holder's reservation lasts longer than that of `slow`
+    server.must("POST", reserving("holder"), [busy])
+    assert other.answer().status == 200
+    server.must("POST", COMMIT + "?reservation=holder", [busy])
+    server.must("PUT", "/v1/tables/b/items/busy", 1)
+    server.must("POST", COMMIT + "?reservation=other", [first])
+    answer = slow.answer()
+    assert answer.status == 503 or answer.json()[1]["status"] == 200
 
 
 def test_a_release_may_overtake_its_reservation(server):

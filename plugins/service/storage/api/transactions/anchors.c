@@ -65,27 +65,40 @@ static void on_reserved(struct message *m, int rc)
     anchor_send(c, anchor + 1);
 }
 
-/* Reserves the next one that is needed. A first attempt needs those of the tables that it
- * writes. */
+/* A first attempt needs only those of the tables that it writes. */
+static int is_needed(const struct anchor *anchor)
+{
+    return (anchor->word & HOLD_WRITES) != 0 || anchor->party.c->collision_count > 0;
+}
+
+static void anchor_ask(struct anchor *anchor, enum step_kind kind,
+                       void (*answered)(struct message *m, int rc))
+{
+    const struct coordinator *c = anchor->party.c;
+
+    message_begin(c->route.svc, &anchor->party.message,
+                  &(struct step_head){.kind = kind,
+                                      .to = anchor->party.to,
+                                      .reservation = c->attempt.anchor_owner});
+    kvs_buf_u64(&anchor->party.message.body, anchor->word);
+    anchor->party.may_hold = 1;
+    message_send(c->route.svc, &anchor->party.message, answered);
+}
+
+/* Reserves the next one that is needed. */
 static void anchor_send(struct coordinator *c, struct anchor *anchor)
 {
     const struct attempt *a = &c->attempt;
     const struct anchor *end = a->anchors + a->anchor_count;
 
-    while (anchor < end && (anchor->word & HOLD_WRITES) == 0 && c->collision_count == 0) {
+    while (anchor < end && !is_needed(anchor)) {
         anchor++;
     }
     if (anchor == end || a->trouble != TROUBLE_NONE) {
         attempt_reserve(c);
         return;
     }
-    message_begin(c->route.svc, &anchor->party.message,
-                  &(struct step_head){.kind = c->fails_if_busy ? STEP_TRY : STEP_RESERVE,
-                                      .to = anchor->party.to,
-                                      .reservation = a->anchor_owner});
-    kvs_buf_u64(&anchor->party.message.body, anchor->word);
-    anchor->party.may_hold = 1;
-    message_send(c->route.svc, &anchor->party.message, on_reserved);
+    anchor_ask(anchor, c->fails_if_busy ? STEP_TRY : STEP_RESERVE, on_reserved);
 }
 
 void anchors_reserve(struct coordinator *c)
@@ -99,6 +112,18 @@ void anchors_reserve(struct coordinator *c)
     }
     qsort(a->anchors, a->anchor_count, sizeof *a->anchors, anchor_compare);
     anchor_send(c, a->anchors);
+}
+
+void anchors_renew(struct coordinator *c)
+{
+    struct attempt *a = &c->attempt;
+
+    for (uint32_t i = 0; i < a->anchor_count; i++) {
+        if (is_needed(&a->anchors[i])) {
+            a->awaited_count++;
+            anchor_ask(&a->anchors[i], STEP_TRY, on_renewed);
+        }
+    }
 }
 
 void anchors_release(struct coordinator *c, uint32_t keep_ms)

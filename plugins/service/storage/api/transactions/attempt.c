@@ -14,8 +14,9 @@
 /* With reservations, an attempt collides only if one has ended meanwhile. */
 #define COLLISIONS_MAX 8u
 /* With precedence, memory is short only if other requests are slow to free theirs. */
-#define SHORTAGES_MAX 8u
-#define NARROW_MAX    8u /* partitions */
+#define SHORTAGES_MAX  8u
+#define NARROW_MAX     8u /* partitions */
+#define RENEW_AFTER_NS (RESERVED_MS_MAX / 2 * UINT64_C(1000000))
 
 static void attempt_begin(struct coordinator *c);
 
@@ -286,39 +287,9 @@ static void prepare_send(struct party *party)
     message_send(c->route.svc, &party->message, on_vote);
 }
 
-/* A result that has changed fails the transaction at once. It need not be from one moment, because
- * nothing is written, and the client learns only that it should read again. */
-static void on_looked(struct coordinator *c)
-{
-    looks_merge(c);
-    round_begin(c, home_decide);
-    if (c->attempt.trouble == TROUBLE_NONE) {
-        looks_verify(c);
-    }
-    round_end(c);
-}
-
-/* U10. If a write has failed, an outdated query may be the cause, and then that has to be
- * reported. */
-static void on_staged(struct coordinator *c)
-{
-    const struct attempt *a = &c->attempt;
-
-    if (a->trouble != TROUBLE_NONE && a->trouble != TROUBLE_FAILURE) {
-        home_decide(c);
-        return;
-    }
-    round_begin(c, on_looked);
-    if (a->trouble == TROUBLE_NONE) {
-        values_seek(c);
-    }
-    looks_send(c);
-    round_end(c);
-}
-
 void attempt_prepare(struct coordinator *c)
 {
-    round_begin(c, c->attempt.is_staged ? on_staged : home_decide);
+    round_begin(c, c->attempt.is_staged ? staged_look : home_decide);
     parties_ask(c, prepare_send);
     round_end(c);
 }
@@ -337,7 +308,24 @@ static void attempt_run(struct coordinator *c)
     }
 }
 
-static void reserve_send(struct party *party);
+/* A client reserves what it reads, in order to write it afterwards. */
+static void reserve_send(struct party *party, enum step_kind kind,
+                         void (*answered)(struct message *m, int rc))
+{
+    const struct coordinator *c = party->c;
+
+    step_begin(party, kind, 0);
+    for (uint32_t i = 0; i < party->count; i++) {
+        kvs_buf_u64(&party->message.body, hold_of(&c->b->ops[party->places[i].index].op) |
+                                              (c->keep_ms != 0 ? HOLD_WRITES : 0));
+    }
+    message_send(c->route.svc, &party->message, answered);
+}
+
+static int reserves(const struct coordinator *c)
+{
+    return c->collision_count > 0 || c->keep_ms != 0;
+}
 
 /* Its caller has left. Nobody would use a reservation, or end it, and others wait for the items. */
 static void turn_pass(struct party *party)
@@ -362,6 +350,41 @@ static void reserving_fail(struct coordinator *c)
     }
 }
 
+static void on_all_renewed(struct coordinator *c)
+{
+    if (c->attempt.trouble != TROUBLE_NONE) {
+        reserving_fail(c);
+    } else {
+        attempt_run(c);
+    }
+}
+
+void on_renewed(struct message *m, int rc)
+{
+    struct party *party = (struct party *)m;
+
+    (void)party_answered(party, STEP_TRY, rc);
+    round_end(party->c);
+}
+
+/* While it has waited for a busy item, its earlier reservations may have ended. If others have got
+ * those, it passes its turn on now. Otherwise it would fail later, and waste the turn. */
+static void reservations_renew(struct coordinator *c)
+{
+    struct attempt *a = &c->attempt;
+
+    round_begin(c, on_all_renewed);
+    if (a->reserved_ns != 0 && has_level(c, KVS_LEVEL_RULES) &&
+        kvs_mono_ns(c->route.svc->host) - a->reserved_ns > RENEW_AFTER_NS) {
+        anchors_renew(c);
+        for (uint32_t i = 0; reserves(c) && i + 1 < a->party_count; i++) {
+            a->awaited_count++;
+            reserve_send(&a->parties[i], STEP_TRY, on_renewed);
+        }
+    }
+    round_end(c);
+}
+
 static void on_reserved(struct message *m, int rc)
 {
     struct party *party = (struct party *)m;
@@ -373,28 +396,10 @@ static void on_reserved(struct message *m, int rc)
     if (c->attempt.trouble != TROUBLE_NONE) {
         reserving_fail(c);
     } else if (party + 1 < c->attempt.parties + c->attempt.party_count) {
-        reserve_send(party + 1);
+        reserve_send(party + 1, STEP_RESERVE, on_reserved);
     } else {
-        attempt_run(c);
+        reservations_renew(c);
     }
-}
-
-/* A client reserves what it reads, in order to write it afterwards. */
-static void reserve_send(struct party *party)
-{
-    const struct coordinator *c = party->c;
-
-    step_begin(party, STEP_RESERVE, 0);
-    for (uint32_t i = 0; i < party->count; i++) {
-        kvs_buf_u64(&party->message.body, hold_of(&c->b->ops[party->places[i].index].op) |
-                                              (c->keep_ms != 0 ? HOLD_WRITES : 0));
-    }
-    message_send(c->route.svc, &party->message, on_reserved);
-}
-
-static int reserves(const struct coordinator *c)
-{
-    return c->collision_count > 0 || c->keep_ms != 0;
 }
 
 void attempt_reserve(struct coordinator *c)
@@ -402,9 +407,9 @@ void attempt_reserve(struct coordinator *c)
     if (c->attempt.trouble != TROUBLE_NONE) {
         reserving_fail(c);
     } else if (reserves(c) && c->attempt.party_count > 0) {
-        reserve_send(c->attempt.parties);
+        reserve_send(c->attempt.parties, STEP_RESERVE, on_reserved);
     } else {
-        attempt_run(c);
+        reservations_renew(c);
     }
 }
 

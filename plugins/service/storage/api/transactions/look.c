@@ -52,6 +52,9 @@ void looks_plan(struct coordinator *c)
 /* The intents of a transaction that writes stay as they are. */
 static int needs_observers(const struct coordinator *c)
 {
+    if (c->attempt.has_yielded) {
+        return 0;
+    }
     return c->only_reads ? !attempt_reads_once(&c->attempt) : c->attempt.look_count > 1;
 }
 
@@ -67,7 +70,7 @@ static void look_begin(struct look *look, enum step_kind kind)
     message_begin(c->route.svc, &look->party.message,
                   &(struct step_head){.kind = kind,
                                       .to = look->party.to,
-                                      .attempt = c->only_reads ? 0 : c->attempt.id,
+                                      .attempt = looking_id(c),
                                       .flags = c->precedence.is_held ? STEP_HAS_PRECEDENCE : 0});
     kvs_buf_u64(&look->party.message.body, needs_observers(c) ? observer_of(look) : 0);
     c->attempt.awaited_count++;
@@ -94,6 +97,7 @@ static void look_send(struct look *look)
     struct kvs_buf *b = &look->party.message.body;
     int has_items = !q->sight.counts && q->if_version.ptr == NULL;
 
+    look->rows = kvs_slice(NULL, 0);
     look_begin(look, STEP_LOOK);
     kvs_buf_varint(b, c->b->max_bytes);
     kvs_buf_varint(b, (q->sight.counts ? LOOK_COUNTS : 0) |

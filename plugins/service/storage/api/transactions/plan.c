@@ -344,6 +344,9 @@ static void done_take(struct party *party, enum step_kind kind, struct kvs_reade
     int is_vote = kind == STEP_PREPARE || kind == STEP_STAGE;
     uint64_t floor_ms;
 
+    if (kind == STEP_RESERVE && a->reserved_ns == 0) {
+        a->reserved_ns = kvs_mono_ns(party->c->route.svc->host);
+    }
     if (kind == STEP_LOOK) {
         look_take((struct look *)party, in);
     }

@@ -132,7 +132,8 @@ static void partition_ask(struct seek *seek, const struct table *t, uint32_t par
     message_send(seek->svc, &q->message, on_answer);
 }
 
-/* A question may be answered while it is sent. */
+/* A question may be answered while it is sent. After a collision, another partition may still know
+ * that the value is taken. */
 static void seek_continue(struct seek *seek)
 {
     const struct map *m = loop_here(seek->svc)->map;
@@ -145,8 +146,8 @@ static void seek_continue(struct seek *seek)
         seek_trouble(seek, TROUBLE_STALE);
     }
     seek->is_asking = 1;
-    while (t != NULL && seek->trouble == TROUBLE_NONE && seek->asked_count < t->partition_count &&
-           seek->sent_bytes < SENT_SIZE_MAX) {
+    while (t != NULL && seek->trouble <= TROUBLE_COLLISION &&
+           seek->asked_count < t->partition_count && seek->sent_bytes < SENT_SIZE_MAX) {
         partition_ask(seek, t, seek->asked_count++);
     }
     seek->is_asking = 0;

@@ -6,6 +6,7 @@
  *   request.c      checks a request, and takes it to its home
  *   plan.c         sorts its operations by partition, and collects what the partitions reply
  *   attempt.c      the course of an attempt: reserving, reading, preparing; repeats it
+ *   staged.c       the looks of an attempt that has its intents; waits for rivals
  *   query.c        parses the queries among the operations
  *   anchors.c      lets transactions with the same query take turns
  *   look.c         asks the partitions for the results of queries;  result.c  merges those
@@ -267,7 +268,7 @@ enum trouble {
 struct seek {
     struct storage *svc;
     uint64_t id;             /* see struct looker */
-    struct takings *takings; /* sorted. Unless there is a trouble, they get their states */
+    struct takings *takings; /* sorted. After a trouble, a free one may be taken, too */
     uint32_t own;            /* the partition that has their claim, or NO_PARTITION */
     void (*done)(struct seek *seek);
     /* The outcome. */
@@ -354,6 +355,8 @@ struct attempt {
     /* U9: all its operations go into intents, so that it can look before it decides. Its home has
      * no operations then, and is not one of the parties. */
     uint32_t is_staged;
+    uint32_t has_yielded;   /* U11: it has given up all that it had, and waits for its rivals */
+    uint64_t reserved_ns;   /* when it got its first reservation; or 0 */
     struct look *looks;     /* [look_count], in the order of their queries */
     struct anchor *anchors; /* [anchor_count], in the order of T10 */
     uint32_t look_count, anchor_count;
@@ -428,6 +431,12 @@ static inline int attempt_reads_once(const struct attempt *a)
     return a->party_count + a->look_count == 1;
 }
 
+/* U11: whoever holds nothing has the id 0, and waits for every rival. */
+static inline uint64_t looking_id(const struct coordinator *c)
+{
+    return c->only_reads || c->attempt.has_yielded ? 0 : c->attempt.id;
+}
+
 /* plan.c. Begins c->attempt. It has a trouble if a table has changed, or a leader is missing. */
 void plan_make(struct coordinator *c);
 void plan_end(struct coordinator *c);
@@ -462,6 +471,8 @@ void round_begin(struct coordinator *c, void (*then)(struct coordinator *c));
 void round_end(struct coordinator *c);
 /* Goes on after the anchors. */
 void attempt_reserve(struct coordinator *c);
+/* Takes the reply to a STEP_TRY that belongs to the current round. */
+void on_renewed(struct message *m, int rc);
 /* Has the other partitions of an open attempt prepare. home_decide follows. */
 void attempt_prepare(struct coordinator *c);
 /* Has the partitions drop what they may have of the attempt, including its reservation. */
@@ -473,6 +484,9 @@ void coordinator_end(struct coordinator *c);
 /* Gives c->outcome to the client, and ends the coordinator. */
 void coordinator_respond(struct coordinator *c);
 
+/* staged.c. Goes on after the prepares. home_decide follows. */
+void staged_look(struct coordinator *c);
+
 /* query.c. Fills c->queries. Returns 0 after it has refused the request. */
 int queries_read(struct coordinator *c);
 /* request.c. Refuses and completes the request. Returns 1. */
@@ -480,6 +494,8 @@ int refuse_operation(struct batch_request *b, uint32_t index, const char *detail
 
 /* anchors.c. Reserves them, and calls attempt_reserve, perhaps with a trouble. */
 void anchors_reserve(struct coordinator *c);
+/* Reserves them again without waiting, in the current round. */
+void anchors_renew(struct coordinator *c);
 /* Releases them after keep_ms, unless that was done before. */
 void anchors_release(struct coordinator *c, uint32_t keep_ms);
 

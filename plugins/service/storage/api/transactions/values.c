@@ -64,7 +64,9 @@ static void on_sought(struct seek *seek)
     } else {
         trouble_note(c, seek->trouble == TROUBLE_NEW_LEADER ? TROUBLE_STALE : seek->trouble);
     }
-    for (uint32_t i = 0; seek->trouble == TROUBLE_NONE && i < ts->takings.count; i++) {
+    /* A value that is taken stays so, whoever else wants it. But without its intents, the attempt
+     * cannot tell its own items from others. */
+    for (uint32_t i = 0; !c->attempt.has_yielded && i < ts->takings.count; i++) {
         if (ts->takings.all[i].state == TAKING_TAKEN) {
             duplicate_note(c, &ts->takings.all[i]);
         }
@@ -86,7 +88,7 @@ static void table_seek(struct coordinator *c, struct taking *all, uint32_t count
     ts->takings =
         (struct takings){.arena = &a->arena, .all = all, .count = count, .sorted_count = count};
     ts->seek = (struct seek){.svc = c->route.svc,
-                             .id = a->id,
+                             .id = looking_id(c),
                              .takings = &ts->takings,
                              .own = NO_PARTITION,
                              .done = on_sought};
