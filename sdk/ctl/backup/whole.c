@@ -80,7 +80,10 @@ static void judge(struct archive *a, const struct candidate *c, uint64_t at_ms, 
                      c->best != NULL ? "it was created again, and has no complete backup yet"
                                      : ranges_text(a, c->table));
     } else if (r < a->ranges + a->count && json_object_get(a->missing, c->table) == NULL) {
-        ctl_warn(a->ctl, textf(a->ctl, "%s is left out: %s", c->table, ranges_text(a, c->table)));
+        ctl_warn(a->ctl, textf(a->ctl, "%s is left out, because %s: %s", c->table,
+                               at_ms == LATEST ? "it was deleted or renamed"
+                                               : "no table had this name at that time",
+                               ranges_text(a, c->table)));
     }
 }
 
