@@ -4,6 +4,7 @@ if(TARGET service-backup AND TARGET consensus-raft AND TARGET service-storage AN
   kvs_scripts(story.py bad_input.py restores.py keys.py founding.py LABELS short threads)
   kvs_scripts(kills.py late.py promises.py moody.py splits.py renames.py setback.py)
   kvs_pytest(retries test_retries.py)
+  kvs_pytest(rollback_long test_rollback.py LABELS long)
   kvs_pytest(transactions test_transactions.py)
   kvs_pytest(transactions_long test_transactions_long.py ALONE LABELS long)
   kvs_scripts(cluster.sh ALONE)
