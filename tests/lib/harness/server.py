@@ -16,7 +16,7 @@ import resp
 from ports import reserve
 
 from .process import Process
-from .waiting import WAIT_S, until
+from .waiting import WAIT_S, poll, until
 
 if TYPE_CHECKING:
     from .cluster import Cluster
@@ -111,12 +111,16 @@ class Server(Process):
         self, method: str, path: str, body: Any = None, also: Container[int] = ()
     ) -> Any:
         """Repeats a request until it succeeds, or has a status of `also`."""
+        last: tuple[int, Any] = 0, {}
 
         def attempt() -> list[Any]:
-            status, answer = self.ask(method, path, body)
+            nonlocal last
+            status, answer = last = self.ask(method, path, body)
             return [answer] if 200 <= status < 300 or status in also else []
 
-        return until(f"{method} {path} on {self.name}", attempt)[0]
+        found = poll(attempt, WAIT_S, 0.1)
+        assert found, f"timeout: {method} {path} on {self.name}; last response: {last}"
+        return found[0]
 
     def ctl(self, *words: str, lines: str = "") -> tuple[int, str]:
         done = self.kvsctl(*words, status=None, input=lines, text=True)

@@ -137,7 +137,7 @@ class Stage:
     def begin_backup(self):
         """Returns the query for a page that has the largest item."""
         for i in range(self.partitions):
-            query = f"partition={i}&of={self.partitions}"
+            query = f"partition={i}"
             begun = self.server.must("POST", "/v1/tables/large/backup?" + query)
             query = f"partition={i}&cursor={begun['cursor']}"
             if begun["bytes"] > 16 * MIB:
