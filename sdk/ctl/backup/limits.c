@@ -421,9 +421,10 @@ static enum outcome cut_report(const struct limit *l)
     const char *changes = plural(ctl, l->left_count, "change", "changes");
 
     if (l->ms >= l->range->until_ms) {
-        ctl_warn(ctl,
-                 textf(ctl, "%s is restored without its last %s: its latest restore point is %s",
-                       l->range->series.table, changes, moment_text(ctl, l->ms)));
+        ctl_warn(ctl, textf(ctl,
+                            "%s is restored without its last %s, because the archive is only known "
+                            "to be complete up to %s",
+                            l->range->series.table, changes, moment_text(ctl, l->ms)));
         return DONE;
     }
     return ctl_lose(ctl, "--lose changes",
