@@ -2,6 +2,7 @@
 """Crowds of transactions that write different items, but of which only one can succeed.
 
 Commits are slow, as they are between zones, so all of them are under way at once."""
+import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -12,6 +13,7 @@ from test_forms import COMMIT, READ, op
 
 CALLERS = 40
 COLLISIONS_EACH = 3
+ARRIVALS_A_SECOND, ARRIVALS_MAX = 80, 1200
 INDEXES = [
     {"name": "seat", "path": "$.seat", "type": "number", "unique": "table"},
     {"name": "night", "path": "$.night", "type": "number"},
@@ -34,26 +36,63 @@ def overlapping_ranges(server, random, key):
     return [query, op("put", "t", key, json={"night": 0})]
 
 
-@pytest.mark.parametrize("partitions", [1, 8])
-@pytest.mark.parametrize(
-    "shape, refusal",
-    [(one_value, 409), (one_value_and_another, 409), (overlapping_ranges, 412)],
-)
-def test_one_rival_wins_and_the_others_are_told(cluster, partitions, shape, refusal):
-    def commit(operations):
-        answer = server.must("POST", COMMIT, operations, also=[refusal])
-        return refusal if isinstance(answer, dict) else 200
+SHAPES = [(one_value, 409), (one_value_and_another, 409), (overlapping_ranges, 412)]
 
+
+@pytest.fixture(params=[1, 8])
+def server(cluster, request):
     c = cluster(1)
     (server,) = c.servers
     server.shift_clock(0)
     server.start()
     c.wait_level()
-    c.create("t", partitions=partitions, indexes=INDEXES)
-    crowd = [shape(server, Random(n), f"k{n}") for n in range(CALLERS)]
+    c.create("t", partitions=request.param, indexes=INDEXES)
     with Path(server.data + ".shim").open("r+") as shim:
         shim.write("--000050")  # each sync takes 50 ms
+    return server
+
+
+def commit(server, operations, refusal):
+    answer = server.must("POST", COMMIT, operations, also=[refusal])
+    return refusal if isinstance(answer, dict) else 200
+
+
+def arrive(request, is_over):
+    """Begins requests at random moments, until is_over(those so far) is true."""
+    random, calls = Random(1), []
+    with ThreadPoolExecutor(ARRIVALS_MAX) as pool:
+        while not is_over(calls):
+            assert len(calls) < ARRIVALS_MAX
+            calls.append(pool.submit(request, len(calls)))
+            time.sleep(random.expovariate(ARRIVALS_A_SECOND))
+    return Counter(call.result() for call in calls)
+
+
+@pytest.mark.parametrize("shape, refusal", SHAPES)
+def test_one_rival_wins_and_the_others_are_told(server, shape, refusal):
+    crowd = [shape(server, Random(n), f"k{n}") for n in range(CALLERS)]
     with ThreadPoolExecutor(CALLERS) as pool:
-        assert Counter(pool.map(commit, crowd)) == {200: 1, refusal: CALLERS - 1}
+        statuses = Counter(pool.map(lambda one: commit(server, one, refusal), crowd))
+    assert statuses == {200: 1, refusal: CALLERS - 1}
     collisions = server.metric("kvs_transactions_collisions_total")
     assert collisions <= COLLISIONS_EACH * CALLERS
+
+
+@pytest.mark.parametrize("shape, refusal", SHAPES)
+def test_one_wins_while_rivals_keep_arriving(server, shape, refusal):
+    crowd = [shape(server, Random(n), f"k{n}") for n in range(ARRIVALS_MAX)]
+    statuses = arrive(
+        lambda n: commit(server, crowd[n], refusal),
+        lambda calls: any(call.done() and call.result() == 200 for call in calls),
+    )
+    assert set(statuses) <= {200, refusal} and statuses[200] == 1
+
+
+def test_a_taken_value_is_refused_whatever_rivals_there_are(server):
+    def write(n):
+        if n % 5 == 0:
+            return server.ask("PUT", f"/v1/tables/t/items/k{n}", {"seat": 1})[0]
+        return commit(server, one_value(server, None, f"k{n}"), 409)
+
+    assert write(-5) == 201
+    assert arrive(write, lambda calls: len(calls) == 300) == {409: 300}

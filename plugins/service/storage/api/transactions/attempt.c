@@ -4,7 +4,7 @@
  *
  *   a read   [reserve] -> read and look -> verify, if there are several partitions
  *   others   [reserve] -> home_begin -> prepare, likewise -> home_decide
- *   staged   [reserve] -> home_begin -> prepare -> look and seek -> verify -> home_decide
+ *   staged   [reserve] -> [look] -> home_begin -> prepare -> look and seek -> verify -> home_decide
  *
  * The first attempt reserves only if the client asks for that. After a collision, all do (T10).
  * After one that has found no memory, the next waits for precedence (T18). */
@@ -303,6 +303,8 @@ static void attempt_run(struct coordinator *c)
         parties_ask(c, read_send);
         looks_send(c);
         round_end(c);
+    } else if (c->attempt.is_staged) {
+        staged_begin(c);
     } else {
         home_begin(c);
     }

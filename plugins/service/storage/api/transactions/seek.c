@@ -12,7 +12,9 @@
 
 struct question {
     struct message message; /* must be first */
-    struct seek *seek;
+    LIST_ENTRY(question) link;
+    const struct kvs_host *host;
+    struct seek *seek; /* NULL if that has ended without the answer */
     size_t size;
 };
 
@@ -67,6 +69,7 @@ static void taken_take(struct seek *seek, struct kvs_reader *in)
         struct taking *taken = taking_find(seek->takings, kvs_read_sized(in));
 
         if (taken != NULL) {
+            seek->taken_count += taken->state != TAKING_TAKEN;
             taken->state = TAKING_TAKEN;
         }
     }
@@ -77,10 +80,8 @@ static void taken_take(struct seek *seek, struct kvs_reader *in)
 
 static void seek_continue(struct seek *seek);
 
-static void on_answer(struct message *m, int rc)
+static void answer_take(struct seek *seek, const struct message *m, int rc)
 {
-    struct question *q = (struct question *)m;
-    struct seek *seek = q->seek;
     struct kvs_reader in;
     int reply = reply_open(m, rc, &in);
 
@@ -91,10 +92,28 @@ static void on_answer(struct message *m, int rc)
     } else {
         seek_trouble(seek, reply == REPLY_NO ? TROUBLE_COLLISION : TROUBLE_STALE);
     }
-    seek->sent_bytes -= q->size;
-    seek->awaited_count--;
-    kvs_free(seek->svc->host, &transaction_memory, q, sizeof *q);
-    seek_continue(seek);
+}
+
+static void question_forget(struct question *q)
+{
+    LIST_REMOVE(q, link);
+    q->seek->sent_bytes -= q->size;
+    q->seek = NULL;
+}
+
+static void on_answer(struct message *m, int rc)
+{
+    struct question *q = (struct question *)m;
+    struct seek *seek = q->seek;
+
+    if (seek != NULL) {
+        answer_take(seek, m, rc);
+        question_forget(q);
+    }
+    kvs_free(q->host, &transaction_memory, q, sizeof *q);
+    if (seek != NULL) {
+        seek_continue(seek);
+    }
 }
 
 static int may_be_in(const struct table *t, uint32_t partition, const struct taking *one)
@@ -116,6 +135,7 @@ static void partition_ask(struct seek *seek, const struct table *t, uint32_t par
         return;
     }
     q = kvs_xcalloc(seek->svc->host, &transaction_memory, sizeof *q);
+    q->host = seek->svc->host;
     q->seek = seek;
     message_begin(seek->svc, &q->message,
                   &(struct step_head){
@@ -128,7 +148,7 @@ static void partition_ask(struct seek *seek, const struct table *t, uint32_t par
     }
     q->size = q->message.body.len;
     seek->sent_bytes += q->size;
-    seek->awaited_count++;
+    LIST_INSERT_HEAD(&seek->awaited, q, link);
     message_send(seek->svc, &q->message, on_answer);
 }
 
@@ -151,7 +171,15 @@ static void seek_continue(struct seek *seek)
         partition_ask(seek, t, seek->asked_count++);
     }
     seek->is_asking = 0;
-    if (seek->awaited_count == 0) {
+    /* U16: the other partitions could only wait for rivals, which no longer matter. */
+    if (seek->id != 0 && seek->trouble <= TROUBLE_COLLISION &&
+        seek->taken_count == seek->takings->count) {
+        seek->trouble = TROUBLE_NONE;
+        while (!LIST_EMPTY(&seek->awaited)) {
+            question_forget(LIST_FIRST(&seek->awaited));
+        }
+    }
+    if (LIST_EMPTY(&seek->awaited)) {
         seek->done(seek);
     }
 }
@@ -167,5 +195,6 @@ void seek_begin(struct seek *seek, const struct table *t)
     seek->trouble = TROUBLE_NONE;
     seek->table_id = t->id;
     seek->asked_count = 0;
+    seek->taken_count = 0;
     seek_continue(seek);
 }

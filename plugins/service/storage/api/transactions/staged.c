@@ -4,6 +4,36 @@
  * unique values (U10, U16), or yields to a rival (U11); see transactions.h. */
 #include "api/transactions/transactions.h"
 
+#define RIVALRY_NS UINT64_C(1000000000) /* so long after a collision, newcomers look first */
+
+static void on_way_clear(struct coordinator *c)
+{
+    looks_merge(c);
+    c->attempt.has_yielded = 0;
+    if (c->attempt.trouble == TROUBLE_NONE) {
+        home_begin(c);
+    } else {
+        home_decide(c);
+    }
+}
+
+/* A query waits until no rival has intents. If each newcomer wrote its own at once, that moment
+ * would never come. So where queries have just collided, a first attempt yields in advance. */
+void staged_begin(struct coordinator *c)
+{
+    struct storage *s = c->route.svc;
+
+    if (c->query_count == 0 || c->collision_count > 0 ||
+        kvs_mono_ns(s->host) >= loop_here(s)->rivalry_until_ns) {
+        home_begin(c);
+        return;
+    }
+    c->attempt.has_yielded = 1;
+    round_begin(c, on_way_clear);
+    looks_send(c);
+    round_end(c);
+}
+
 static void on_rivals_gone(struct coordinator *c)
 {
     looks_merge(c); /* a rival that has changed a result spares it another attempt */
@@ -15,6 +45,12 @@ static void on_rivals_gone(struct coordinator *c)
  * crowd nobody would ever finish. */
 static void rivals_await(struct coordinator *c)
 {
+    struct storage *s = c->route.svc;
+    struct loop *l = &s->loops[s->host->loop_current(s->host->ctx)];
+
+    if (c->query_count > 0) {
+        l->rivalry_until_ns = kvs_mono_ns(s->host) + RIVALRY_NS;
+    }
     attempt_abort(c);
     c->attempt.trouble = TROUBLE_NONE;
     c->attempt.has_yielded = 1;

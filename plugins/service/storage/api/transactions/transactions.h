@@ -277,8 +277,9 @@ struct seek {
         problem; /* these two are of TROUBLE_ERROR, and in the arena of the takings */
     const char *detail;
     /* Used by seek.c. */
-    uint32_t table_id, asked_count, awaited_count, is_asking;
-    uint64_t sent_bytes; /* of the questions that are awaited */
+    uint32_t table_id, asked_count, taken_count, is_asking;
+    LIST_HEAD(, question) awaited;
+    uint64_t sent_bytes; /* of those questions */
 };
 
 /* seek->done may be called before this returns. */
@@ -355,7 +356,7 @@ struct attempt {
     /* U9: all its operations go into intents, so that it can look before it decides. Its home has
      * no operations then, and is not one of the parties. */
     uint32_t is_staged;
-    uint32_t has_yielded;   /* U11: it has given up all that it had, and waits for its rivals */
+    uint32_t has_yielded;   /* U11: it has no intents, and waits for its rivals */
     uint64_t reserved_ns;   /* when it got its first reservation; or 0 */
     struct look *looks;     /* [look_count], in the order of their queries */
     struct anchor *anchors; /* [anchor_count], in the order of T10 */
@@ -484,7 +485,9 @@ void coordinator_end(struct coordinator *c);
 /* Gives c->outcome to the client, and ends the coordinator. */
 void coordinator_respond(struct coordinator *c);
 
-/* staged.c. Goes on after the prepares. home_decide follows. */
+/* staged.c. Goes on after the reservations. */
+void staged_begin(struct coordinator *c);
+/* Goes on after the prepares. home_decide follows. */
 void staged_look(struct coordinator *c);
 
 /* query.c. Fills c->queries. Returns 0 after it has refused the request. */

@@ -316,7 +316,7 @@ static int range_read(struct reading *g, struct looker *who)
             return rc;
         }
     }
-    rival = rival_choose(who, g->rival, rival_find(p, who, record_matters, g->range));
+    rival = rival_choose(who, g->rival, rival_find(p, who, UINT64_MAX, record_matters, g->range));
     if (rival != NULL) {
         return rival_meet(p, who, rival);
     }
@@ -401,7 +401,7 @@ int partition_look_again(struct partition *p, struct looker *who, uint64_t obser
     int rc = LOOK_COLLIDED;
 
     if (h != NULL && kvs_now_ms(p->host) < h->until_ms) {
-        rival = rival_find(p, who, record_matters, h->range);
+        rival = rival_find(p, who, UINT64_MAX, record_matters, h->range);
         rc = rival == NULL ? LOOK_DONE : rival_meet(p, who, rival);
     }
     if (rc != LOOK_LATER) {

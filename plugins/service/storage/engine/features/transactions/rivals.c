@@ -29,14 +29,14 @@ static int intent_matters(struct partition *p, const struct holder *h, record_fn
     return 0;
 }
 
-const struct holder *rival_find(struct partition *p, const struct looker *who, record_fn *matters,
-                                void *arg)
+const struct holder *rival_find(struct partition *p, const struct looker *who, uint64_t horizon,
+                                record_fn *matters, void *arg)
 {
     const struct holder *h = p->holds == NULL ? NULL : TAILQ_FIRST(&p->holds->notes), *rival = NULL;
 
     for (; h != NULL; h = TAILQ_NEXT(h, link)) {
         if (h->kind == HOLDER_INTENT && rival_choose(who, rival, h) == h &&
-            intent_matters(p, h, matters, arg)) {
+            intent_is_before(p, h, horizon) && intent_matters(p, h, matters, arg)) {
             rival = h;
         }
     }

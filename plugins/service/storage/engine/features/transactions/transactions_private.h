@@ -38,9 +38,9 @@ typedef int record_fn(struct partition *p, const struct record *r, void *arg);
  * NULL. */
 const struct holder *rival_choose(const struct looker *who, const struct holder *a,
                                   const struct holder *b);
-/* Such a rival among the intents of others that have a record which matters; or NULL. */
-const struct holder *rival_find(struct partition *p, const struct looker *who, record_fn *matters,
-                                void *arg);
+/* Such a rival among the intents before the horizon that have a record which matters; or NULL. */
+const struct holder *rival_find(struct partition *p, const struct looker *who, uint64_t horizon,
+                                record_fn *matters, void *arg);
 /* Such a rival among the intents that hold this item; or NULL. */
 const struct holder *rival_holding(const struct partition *p, const struct looker *who,
                                    const struct item *it);

@@ -65,7 +65,7 @@ static const struct holder *claim_find(const struct partition *p, const struct l
     const struct holder *rival = NULL;
 
     for (const struct hold *h = hold_first(p, hold_of_value(value)); h != NULL; h = hold_next(h)) {
-        if (h->holder->kind == HOLDER_CLAIM) {
+        if (h->holder->kind == HOLDER_CLAIM && h->holder->since_ns < who->wait->horizon) {
             rival = rival_choose(who, rival, h->holder);
         }
     }
@@ -98,7 +98,7 @@ static int owners_look(struct partition *p, struct looker *who, struct takings *
                 rival_choose(who, rival_choose(who, rival, holder), claim_find(p, who, one->value));
         }
     }
-    rival = rival_choose(who, rival, rival_find(p, who, takes_value, k));
+    rival = rival_choose(who, rival, rival_find(p, who, who->wait->horizon, takes_value, k));
     if (rival != NULL) {
         return rival_meet(p, who, rival);
     }
@@ -118,6 +118,11 @@ int partition_look_for_values(struct partition *p, struct looker *who, struct ta
         if (!is_ready(p, one->value)) {
             return LOOK_BUILDING;
         }
+    }
+    /* U16: those who want a value later see this looker. If it waited for them, too, it would never
+     * finish while they keep arriving. */
+    if (who->wait->horizon == 0) {
+        who->wait->horizon = horizon_now(p->host);
     }
     if (expired_first(p, now_ms) != NULL) {
         rc = owners_expire(p, who, k, now_ms);
