@@ -44,6 +44,7 @@ struct session {
     struct kvs_timer *heartbeat;
     uint32_t heartbeat_busy;
     uint32_t wants_pings, others_stall; /* from the last response */
+    uint32_t heartbeat_trip_ms;         /* of the last one that was answered */
     uint64_t heartbeat_ms, heartbeat_sent_ns;
     uint64_t heard_ns;  /* time of the last response */
     uint64_t leased_ns; /* when it last got a lease, or turned to another metadata server for one */
