@@ -18,7 +18,7 @@
 #define PAUSE_MS    5000u
 #define CALM_MS     8000u
 #define SETTLE_MS   30000u
-#define RETURN_MS   300000u
+#define RETURN_MS   600000u /* a server that has failed often waits eight minutes */
 #define FILL_COUNT  40u
 #define FILL_BYTES  4000u
 #define TIMED_COUNT 200u
