@@ -497,6 +497,9 @@ static enum outcome no_such(struct ctl *ctl, const struct kvs_result *r)
         near = k == 0 || (verb != NULL && strcmp(verb, "show") == 0)
                    ? nearest_in(ctl, list, THINGS[k].name, name)
                    : NULL;
+        if (near != NULL && kvs_slice_eq_str(name, near)) { /* another one has that name now */
+            return fail(ctl, MISSING, "%s", r->detail);
+        }
         if (near != NULL) {
             return fail(ctl, MISSING, "%s. Did you mean '%s'?", r->detail, near);
         }
