@@ -167,6 +167,14 @@ static int can_fit(uint64_t own, uint64_t limit)
     return 1;
 }
 
+/* For rule 3. The inputs of others are about to be written, which takes twice as much again. */
+static uint64_t room_below_ceiling(uint32_t use, uint64_t others)
+{
+    uint64_t limit = atomic_load(&budget.limit), coming = use == KVS_FOR_INPUT ? 2 * others : 0;
+
+    return larger(left_of(limit + limit / 6, held_besides(use) + coming), ALONE_MIN);
+}
+
 /* For a reservation of `bytes` that is counted already. */
 static enum kvs_lack judge(uint32_t use, uint64_t bytes, uint64_t other_bytes)
 {
@@ -186,8 +194,7 @@ static enum kvs_lack judge(uint32_t use, uint64_t bytes, uint64_t other_bytes)
         all <= capacity(use) + share_of(use, limit) / 2) {
         return KVS_LACK_NONE;
     }
-    if ((is_first || others <= own + ALONE_SLACK) &&
-        all <= larger(left_of(limit + limit / 6, held_besides(use)), ALONE_MIN)) {
+    if ((is_first || others <= own + ALONE_SLACK) && all <= room_below_ceiling(use, others)) {
         return KVS_LACK_NONE;
     }
     /* The others wait for a request with precedence, so it must not wait for them in vain. */

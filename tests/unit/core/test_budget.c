@@ -115,6 +115,15 @@ static void test_reserve__a_further_step__has_precedence_over_new_requests(void 
     kvs_reserve_anyway(host, &all, 0);
 }
 
+static void test_reserve__beside_a_large_input__leaves_room_for_its_write(void **state)
+{
+    (void)state;
+    held_bytes = (struct kvs_held){MIB(900), MIB(900)}; /* 214 MiB are left below the ceiling */
+    assert_int_equal(granted(KVS_FOR_OUTPUT, MIB(64)), 2);
+    assert_int_equal(granted(KVS_FOR_INPUT, MIB(64)), 1);
+    assert_int_equal(granted(KVS_FOR_INPUT, MIB(50)), 2);
+}
+
 static void test_reserve__beside_a_cache__asks_it_to_shrink(void **state)
 {
     struct kvs_reservation r = {.use = KVS_FOR_INPUT};
@@ -162,6 +171,7 @@ int main(void)
         TEST(test_reserve__beside_a_huge_response__serves_usual_ones_and_writes),
         TEST(test_reserve__too_much__says_whether_others_are_the_cause),
         TEST(test_reserve__a_further_step__has_precedence_over_new_requests),
+        TEST(test_reserve__beside_a_large_input__leaves_room_for_its_write),
         TEST(test_reserve__beside_a_cache__asks_it_to_shrink),
         TEST(test_buffers_and_arenas__are_counted_until_they_are_freed),
     };
