@@ -69,7 +69,7 @@ static void carry(struct exchange *x, uint32_t from, uint32_t to, void (*arrive)
     struct world *w = x->world;
 
     w->wire.sent++;
-    if (from == to && strcmp(x->method, STEP_METHOD) == 0) {
+    if (from == to && strcmp(x->method, STEP_METHOD) == 0) { /* lost only when it is forwarded */
         world_after(w, world_random(w, MS / 10), arrive, x);
         return;
     }
@@ -228,6 +228,7 @@ static void call_send(struct node *n, uint32_t to, struct kvs_call *call)
     struct world *w = n->world;
     struct peer_call *p = world_alloc(sizeof *p);
 
+    call->host_data = &p->x;
     p->call = call;
     p->loop = n->host->loop_current(n->host->ctx);
     p->x = (struct exchange){.world = w,
@@ -333,23 +334,13 @@ static void call_here(void *node, struct kvs_call *call)
     call_send(n, n->index, call);
 }
 
-/* The step of a transaction is lost only when it is forwarded, and its caller may cancel it. */
-static void call_step(void *node, struct kvs_call *call)
-{
-    const struct node *n = node;
-
-    call_here(node, call);
-    call->host_data = n->world->wire.calls;
-}
-
-static void (*mock_call_cancel)(void *ctx, struct kvs_call *call);
-
+/* Other calls cannot be stopped, and end with their results. */
 static void call_cancel(void *ctx, struct kvs_call *call)
 {
-    if (call->peer == NULL && strcmp(call->method, STEP_METHOD) == 0) {
+    (void)ctx;
+    if ((call->peer == NULL && strcmp(call->method, STEP_METHOD) == 0) ||
+        strcmp(call->method, "replica.snapshot") == 0) {
         finish(call->host_data, KVS_ECANCELED);
-    } else {
-        mock_call_cancel(ctx, call);
     }
 }
 
@@ -364,7 +355,6 @@ void wire_attach(struct node *n)
     kvs_mock_on_call(n->mock, "replica.snapshot", call_here, n);
     kvs_mock_on_call(n->mock, "replica.divide", call_here, n);
     kvs_mock_on_call(n->mock, "answers.find", call_here, n);
-    kvs_mock_on_call(n->mock, STEP_METHOD, call_step, n);
-    mock_call_cancel = n->host->call_cancel;
+    kvs_mock_on_call(n->mock, STEP_METHOD, call_here, n);
     ((struct kvs_host *)(uintptr_t)n->host)->call_cancel = call_cancel;
 }

@@ -517,8 +517,8 @@ void waits_show(const struct waits *sum, struct sums *to);
 void replica_snapshot(void *self, struct kvs_request *req);
 /* Starts to rebuild a replica if it is lost and the next attempt is due. */
 void rebuild_look(struct part *part);
-/* Called when the part is being closed. Ends a rebuild that
- * pauses. Any other rebuild ends by itself when its current step is complete. */
+/* Called when the part is being closed. Ends a rebuild that pauses, or waits for a page.
+ * Any other rebuild ends by itself when its current step is complete. */
 void rebuild_cancel(struct part *part);
 
 /* ---- filling.c ------------------------------------------------------------------------------- */
