@@ -5,6 +5,8 @@ from __future__ import annotations
 
 import http.client
 import json
+import select
+import socket
 import ssl
 import threading
 from collections.abc import Collection, Iterator, Sequence
@@ -64,6 +66,13 @@ def shortly(command: resp.Command) -> str:
     return " ".join(words) + (" .." if len(command) > 7 else "")
 
 
+def is_closed(idle: socket.socket) -> bool:
+    """Servers close a connection that has been idle for a minute."""
+    poll = select.poll()
+    poll.register(idle, select.POLLIN)
+    return bool(poll.poll(0))
+
+
 class Connections(threading.local):
     """Those of one thread. A connection is only used again after it has succeeded."""
 
@@ -91,6 +100,8 @@ class Connections(threading.local):
         )
         link.timeout = wait_s
         with reaching(what):
+            if link.sock is not None and is_closed(link.sock):
+                link.close()  # the request connects again
             if link.sock is not None:
                 link.sock.settimeout(wait_s)
             verb, path = request.split()
