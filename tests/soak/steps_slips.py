@@ -151,7 +151,13 @@ def misspell_setting(w: World, rng: Random) -> None:
 
 @step(can_spare_one, lambda w: len(w.servers) == 3)
 def join_without_something(w: World, rng: Random) -> None:
-    """It gets replicas, and is the preferred leader of a database."""
+    """It gets replicas, and is the preferred leader of a database. Without a key, it is
+    not admitted."""
+
+    def is_refused() -> None:
+        said = w.links.http(server, "GET /readyz", also=[503]).body
+        soon(b"has no key" in said, f"{server.name} is not refused: {said!r}")
+
     replicate_all(w)
     server = machine_new(w, w.options.version)
     files = server.home / "conf.d"
@@ -173,6 +179,11 @@ def join_without_something(w: World, rng: Random) -> None:
             del patient["plugins"]["service"]["backup"]
         server.configure("patient", patient)
     server.start()
+    if lack == "key":
+        w.patiently(is_refused)
+        server.stop()
+        server.close()
+        return
     w.wait_ready(server)
     first = w.get("tables/redis-0/partitions")["partitions"][0]["replicas"][0]
     words = ("partitions", "move", "redis-0/0", first, server.name)
