@@ -94,11 +94,13 @@ static void answer_take(struct seek *seek, const struct message *m, int rc)
     }
 }
 
-static void question_forget(struct question *q)
+static void questions_forget(struct seek *seek)
 {
-    LIST_REMOVE(q, link);
-    q->seek->sent_bytes -= q->size;
-    q->seek = NULL;
+    for (struct question *q = LIST_FIRST(&seek->awaited); q != NULL; q = LIST_NEXT(q, link)) {
+        q->seek = NULL;
+    }
+    LIST_INIT(&seek->awaited);
+    seek->sent_bytes = 0;
 }
 
 static void on_answer(struct message *m, int rc)
@@ -108,7 +110,8 @@ static void on_answer(struct message *m, int rc)
 
     if (seek != NULL) {
         answer_take(seek, m, rc);
-        question_forget(q);
+        LIST_REMOVE(q, link);
+        seek->sent_bytes -= q->size;
     }
     kvs_free(q->host, &transaction_memory, q, sizeof *q);
     if (seek != NULL) {
@@ -175,9 +178,7 @@ static void seek_continue(struct seek *seek)
     if (seek->id != 0 && seek->trouble <= TROUBLE_COLLISION &&
         seek->taken_count == seek->takings->count) {
         seek->trouble = TROUBLE_NONE;
-        while (!LIST_EMPTY(&seek->awaited)) {
-            question_forget(LIST_FIRST(&seek->awaited));
-        }
+        questions_forget(seek);
     }
     if (LIST_EMPTY(&seek->awaited)) {
         seek->done(seek);
