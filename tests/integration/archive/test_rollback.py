@@ -67,3 +67,13 @@ def test_a_refused_restore_leaves_the_settings_of_the_cluster(new, old, tmp_path
     assert server.must("GET", "/v1/configuration") == before
     assert "7m" in ctl(server, *restore, "--lose", "settings,retries")
     assert server.must("GET", "/v1/configuration") != before
+
+
+def test_a_lost_setting_is_not_called_a_default(new, old, tmp_path):
+    ctl(new.any(), "settings", "change", "--leader-zone", "a")
+    new.create("t")
+    new.any().must("PUT", "/v1/tables/t/items/k", 1)
+    archived(new.any(), now_ms(), "t")
+    options = "--settings", "--lose", "settings,retries", "-o", "table"
+    said = ctl(old.any(), "restore", tmp_path / "archive", *options)
+    assert "leader_zone" in said and "had the defaults" not in said, said
