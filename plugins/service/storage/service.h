@@ -156,6 +156,7 @@ struct loop {
     uint32_t skew_age;
     uint64_t child_turn_ns, child_turn_length_ns; /* see replica/split/turns.c */
     uint64_t rivalry_until_ns;                    /* see api/transactions/staged.c */
+    uint64_t forgotten_bytes;                     /* see api/transactions/seek.c */
     uint32_t upkeep_count, part_count;            /* part_count: at the last upkeep */
     struct kvs_timer *hw_timer; /* runs while followers wait for a newer high watermark */
     /* Whether a partition in a waiting FETCH_IDLE has made progress; or got a high watermark. */

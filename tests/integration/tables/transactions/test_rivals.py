@@ -7,6 +7,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from random import Random
+from urllib.request import urlopen
 
 import pytest
 from test_forms import COMMIT, READ, op
@@ -57,6 +58,16 @@ def commit(server, operations, refusal):
     return refusal if isinstance(answer, dict) else 200
 
 
+def transaction_bytes(server):
+    return server.metric("kvs_memory_bytes", "storage.transactions")
+
+
+def served_by(server, path):
+    server.must("PUT", path, {})
+    with urlopen(server.url + path) as response:
+        return response.headers["KVS-Served-By"]
+
+
 def arrive(request, is_over):
     """Begins requests at random moments, until is_over(those so far) is true."""
     random, calls = Random(1), []
@@ -96,3 +107,21 @@ def test_a_taken_value_is_refused_whatever_rivals_there_are(server):
 
     assert write(-5) == 201
     assert arrive(write, lambda calls: len(calls) == 300) == {409: 300}
+
+
+def test_refused_puts_do_not_pile_up_calls_to_a_server_that_hangs(cluster):
+    c = cluster(3).__enter__()
+    c.wait_level()
+    c.create("t", partitions=64, indexes=INDEXES)
+    c.wait_whole()
+    chief = c.any().must("GET", "/v1/quorum")["leader"]
+    server, hung = sorted(c.servers, key=lambda s: s.name != chief)[:2]
+    paths = [f"/v1/tables/t/items/k{n}" for n in range(40)]
+    own = [p for p in paths if served_by(server, p) == server.name]
+    server.must("PUT", own[0], {"seat": 1})
+    most = 0
+    with hung.paused():
+        for _ in range(100):
+            assert server.ask("PUT", own[1], {"seat": 1})[0] in (409, 503)
+            most = max(most, transaction_bytes(server))
+    assert most < 256 << 10

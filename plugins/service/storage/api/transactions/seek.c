@@ -9,12 +9,16 @@
 #define RANK_MAX   15u
 /* Each question has a copy of the values, so further partitions are asked only below this size. */
 #define SENT_SIZE_MAX (256u << 10)
+/* No client waits for a forgotten question, so nothing else limits them while a server hangs. One
+ * weighs its size and that of a connection. Above this weight on a loop, a seek waits instead. */
+#define FORGOTTEN_SIZE_MAX (1u << 20)
+#define CONNECTION_SIZE    (8u << 10)
 
 struct question {
     struct message message; /* must be first */
     LIST_ENTRY(question) link;
-    const struct kvs_host *host;
     struct seek *seek; /* NULL if that has ended without the answer */
+    struct loop *loop; /* only set then */
     size_t size;
 };
 
@@ -80,11 +84,20 @@ static void taken_take(struct seek *seek, struct kvs_reader *in)
 
 static void seek_continue(struct seek *seek);
 
+/* U16: the other partitions could only wait for rivals, which no longer matter. */
+static int is_decided(const struct seek *seek)
+{
+    return seek->id != 0 && seek->taken_count == seek->takings->count;
+}
+
 static void answer_take(struct seek *seek, const struct message *m, int rc)
 {
     struct kvs_reader in;
     int reply = reply_open(m, rc, &in);
 
+    if (is_decided(seek)) {
+        return;
+    }
     if (reply == REPLY_DONE) {
         taken_take(seek, &in);
     } else if (reply < 0) {
@@ -94,12 +107,22 @@ static void answer_take(struct seek *seek, const struct message *m, int rc)
     }
 }
 
-static void questions_forget(struct seek *seek)
+static void questions_try_forget(struct seek *seek)
 {
+    struct storage *s = seek->svc;
+    struct loop *l = &s->loops[s->host->loop_current(s->host->ctx)];
+    uint64_t size = seek->sent_bytes + (uint64_t)seek->awaited_count * CONNECTION_SIZE;
+
+    if (l->forgotten_bytes + size > FORGOTTEN_SIZE_MAX) {
+        return;
+    }
+    l->forgotten_bytes += size;
     for (struct question *q = LIST_FIRST(&seek->awaited); q != NULL; q = LIST_NEXT(q, link)) {
         q->seek = NULL;
+        q->loop = l;
     }
     LIST_INIT(&seek->awaited);
+    seek->awaited_count = 0;
     seek->sent_bytes = 0;
 }
 
@@ -107,13 +130,17 @@ static void on_answer(struct message *m, int rc)
 {
     struct question *q = (struct question *)m;
     struct seek *seek = q->seek;
+    const struct storage *s = seek != NULL ? seek->svc : q->loop->svc;
 
     if (seek != NULL) {
         answer_take(seek, m, rc);
         LIST_REMOVE(q, link);
+        seek->awaited_count--;
         seek->sent_bytes -= q->size;
+    } else {
+        q->loop->forgotten_bytes -= q->size + CONNECTION_SIZE;
     }
-    kvs_free(q->host, &transaction_memory, q, sizeof *q);
+    kvs_free(s->host, &transaction_memory, q, sizeof *q);
     if (seek != NULL) {
         seek_continue(seek);
     }
@@ -138,7 +165,6 @@ static void partition_ask(struct seek *seek, const struct table *t, uint32_t par
         return;
     }
     q = kvs_xcalloc(seek->svc->host, &transaction_memory, sizeof *q);
-    q->host = seek->svc->host;
     q->seek = seek;
     message_begin(seek->svc, &q->message,
                   &(struct step_head){
@@ -150,6 +176,7 @@ static void partition_ask(struct seek *seek, const struct table *t, uint32_t par
         }
     }
     q->size = q->message.body.len;
+    seek->awaited_count++;
     seek->sent_bytes += q->size;
     LIST_INSERT_HEAD(&seek->awaited, q, link);
     message_send(seek->svc, &q->message, on_answer);
@@ -169,16 +196,14 @@ static void seek_continue(struct seek *seek)
         seek_trouble(seek, TROUBLE_STALE);
     }
     seek->is_asking = 1;
-    while (t != NULL && seek->trouble <= TROUBLE_COLLISION &&
+    while (t != NULL && seek->trouble <= TROUBLE_COLLISION && !is_decided(seek) &&
            seek->asked_count < t->partition_count && seek->sent_bytes < SENT_SIZE_MAX) {
         partition_ask(seek, t, seek->asked_count++);
     }
     seek->is_asking = 0;
-    /* U16: the other partitions could only wait for rivals, which no longer matter. */
-    if (seek->id != 0 && seek->trouble <= TROUBLE_COLLISION &&
-        seek->taken_count == seek->takings->count) {
-        seek->trouble = TROUBLE_NONE;
-        questions_forget(seek);
+    if (is_decided(seek)) {
+        seek->trouble = seek->trouble == TROUBLE_COLLISION ? TROUBLE_NONE : seek->trouble;
+        questions_try_forget(seek);
     }
     if (LIST_EMPTY(&seek->awaited)) {
         seek->done(seek);

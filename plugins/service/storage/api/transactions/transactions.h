@@ -277,7 +277,7 @@ struct seek {
         problem; /* these two are of TROUBLE_ERROR, and in the arena of the takings */
     const char *detail;
     /* Used by seek.c. */
-    uint32_t table_id, asked_count, taken_count, is_asking;
+    uint32_t table_id, asked_count, awaited_count, taken_count, is_asking;
     LIST_HEAD(, question) awaited;
     uint64_t sent_bytes; /* of those questions */
 };
