@@ -42,6 +42,7 @@ def replace_index(server, notes):
     notes.write({"op": "put", "key": b"old", "value": b"", "indexes": {"tag": ["red"]}})
     server.archived("notes")
     before = notes.mark()
+    server.archived("notes")  # a turn that began before the moment cannot vouch for it
     notes.write({"op": "put", "key": b"later", "value": b""})  # its file shows that the moment had the old settings
     server.archived("notes")
     server.ctl("tables", "change", "notes", "--drop-index", "tag")
