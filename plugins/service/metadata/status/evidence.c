@@ -279,21 +279,22 @@ void evidence_survey(struct metadata *self)
 
 /* ---- flapping -------------------------------------------------------------------------------- */
 
-/* If most servers lose their sessions, the cause is elsewhere. */
+/* If most servers lose their sessions, the cause is elsewhere. That is measured from this server's
+ * return. Measured from now, the last one to return would become an exception a minute later. */
 static int is_exception(const struct metadata *self, uint32_t slot)
 {
     const struct meta_state *s = &self->view->state;
-    uint64_t since_ns = kvs_mono_ns(self->host),
-             span_ns = timing_relapse_ms(metadata_timing(self)) * NS_PER_MS;
+    uint64_t returned_ns = self->nodes[slot].conduct.returned_ns;
+    uint64_t span_ns = timing_relapse_ms(metadata_timing(self)) * NS_PER_MS;
+    uint64_t since_ns = returned_ns - timing_at_most(span_ns, returned_ns);
     uint32_t all = 0, steady = 0;
 
-    since_ns -= timing_at_most(span_ns, since_ns);
     for (uint32_t i = 0; i < s->node_count; i++) {
         all += s->nodes[i].state != NODE_REMOVED;
         steady +=
             s->nodes[i].state == NODE_ACTIVE && self->nodes[i].conduct.returned_ns <= since_ns;
     }
-    return self->nodes[slot].conduct.returned_ns > since_ns && 2 * steady >= all;
+    return kvs_mono_ns(self->host) - returned_ns < span_ns && 2 * steady >= all;
 }
 
 enum weight evidence_flapping(const struct metadata *self, uint32_t slot, int is_sidelined)
