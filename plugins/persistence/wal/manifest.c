@@ -71,7 +71,7 @@ int manifest_write(struct wal *w)
     kvs_buf_u64(&bytes, w->current == NULL ? w->next_seq : w->current->seq);
     kvs_buf_u64(&bytes, w->next_seq);
     kvs_buf_u64(&bytes, m.void_number);
-    kvs_buf_u32(&bytes, m.voids_crc);
+    kvs_buf_u32(&bytes, m.voids_sum);
     rc = streams_put(w, &bytes) != 0 ? kvs_err(&err, KVS_ENOMEM, "out of memory")
                                      : file_put(w, "", MANIFEST_NAME, kvs_buf_slice(&bytes), &err);
     kvs_buf_fini(&bytes);
@@ -110,7 +110,7 @@ static int voids_compare(struct recovery *v, uint64_t first_seq, struct kvs_erro
         atomic_store(&v->w->lost_seq, first_seq); /* reads of old segments would return them */
         return kvs_err(err, KVS_ECORRUPT, "'journal/voids' is missing or outdated");
     }
-    if (now.voids_crc != v->manifest.voids_crc) {
+    if (now.voids_sum != v->manifest.voids_sum) {
         voids_apply_newer(v);
     }
     return 0;
@@ -134,7 +134,7 @@ int manifest_read(struct recovery *v, uint64_t first_seq, struct kvs_error *err)
     m.closed_seq = kvs_read_u64(&from);
     m.next_seq = kvs_read_u64(&from);
     m.void_number = kvs_read_u64(&from);
-    m.voids_crc = kvs_read_u32(&from);
+    m.voids_sum = kvs_read_u32(&from);
     /* Once all its segments are gone, later truncations and drops may have been forgotten. */
     if (!from.failed && first_seq < m.next_seq) {
         v->manifest = m;

@@ -29,6 +29,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "kvs/hashing.h"
 #include "wal_private.h"
 
 #define VOIDS_NAME  "voids"
@@ -141,7 +142,7 @@ int voids_write(struct wal *w, struct kvs_error *err)
 
 void voids_describe(const struct wal *w, struct manifest *m)
 {
-    m->void_number = m->voids_crc = 0;
+    m->void_number = m->voids_sum = 0;
     for (size_t i = 0; i < w->void_size; i++) {
         const struct voided *v = &w->voids[i];
         uint8_t bytes[3 * sizeof(uint64_t)];
@@ -150,7 +151,8 @@ void voids_describe(const struct wal *w, struct manifest *m)
         kvs_write_u64(&to, v->stream);
         kvs_write_u64(&to, v->offset);
         kvs_write_u64(&to, v->number);
-        m->voids_crc += kvs_crc32c(0, bytes, sizeof bytes); /* the order does not matter */
+        /* The order does not matter. CRCs are linear, so those of similar entries would cancel. */
+        m->voids_sum += (uint32_t)kvs_hash64(kvs_slice(bytes, sizeof bytes), 0);
         m->void_number = v->number > m->void_number ? v->number : m->void_number;
     }
 }

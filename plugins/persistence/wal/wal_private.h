@@ -204,7 +204,8 @@ struct manifest {
     uint64_t closed_seq; /* it accounts for everything in the segments below this one */
     uint64_t next_seq;
     uint64_t void_number; /* the highest frame number in the list of truncations */
-    uint32_t voids_crc;
+    /* A sum over that list. Up to 0.11 it had other terms; a mismatch only lowers the ends. */
+    uint32_t voids_sum;
 };
 
 #define WAL_LOOP_MAX 64u

@@ -491,6 +491,49 @@ static void test_wal_truncate__list_damaged__refused(void **state)
     wal_end(w);
 }
 
+static int on_damaged(void *arg, uint64_t stream, const char *why, struct kvs_error *err)
+{
+    (void)arg;
+    (void)stream;
+    return kvs_err(err, KVS_ECORRUPT, "%s", why);
+}
+
+/* Only this way of recovering keeps a manifest. */
+static void salvage_undamaged(struct world *w)
+{
+    static const struct kvs_recover_ops OPS = {on_snapshot_begin, on_snapshot_block,
+                                               on_snapshot_end, on_batch, NULL};
+    static const struct kvs_salvage SALVAGE = {.damaged = on_damaged};
+
+    world_start(w);
+    kvs_mock_enter(w->mock, KVS_LOOP_NONE);
+    if (w->ops->salvage(w->self, &OPS, &SALVAGE, w, &w->report, &w->err) != 0) {
+        fail_msg("%s", w->err.msg);
+    }
+}
+
+/* The entries for the partitions of a table differ in few bits, and all change in the same way. The
+ * manifest must still tell the new list from the former one. */
+static void test_wal_truncate__streams_reset_together_again__no_damage(void **state)
+{
+    struct world *w = wal_new(&WAL_ALWAYS, 1, 1);
+
+    (void)state;
+    for (uint32_t round = 0; round < 100; round++) {
+        world_kill(w);
+        salvage_undamaged(w);
+        for (uint32_t i = 0; i < 4 + round % 23; i++) {
+            put_ok(w, 1 + i % 4, 20);
+        }
+        world_stop(w);
+        salvage_undamaged(w);
+        for (uint32_t i = 1; i <= 4; i++) {
+            assert_int_equal(world_reset(w, i, 0), 0);
+        }
+    }
+    wal_end(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -510,6 +553,7 @@ int main(void)
         cmocka_unit_test(test_wal_truncate__reset_found_on_a_full_disk__ends_later),
         cmocka_unit_test(test_wal_truncate__states__refused_or_answered),
         cmocka_unit_test(test_wal_truncate__list_damaged__refused),
+        cmocka_unit_test(test_wal_truncate__streams_reset_together_again__no_damage),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
