@@ -302,11 +302,17 @@ def pending_entries_that_are_not_lost() -> None:
     with relay(redis.port, rb"XINFO\r\n\$6\r\nSTREAM", 1, lambda _: deliver(2000)) as port:
         copy = Following(f"redis://127.0.0.1:{port}").wait_for("following")
         check("pending" not in copy.said(), copy.said())
-        first = redis.c("XRANGE", "s", "-", "+", "COUNT", 1)[0][0]
-        redis.c("XDEL", "s", first)
-        copy.wait_for("before the switch")
-        redis.c("XACK", "s", "g", first)
         copy.switch()
+    check("warning" not in copy.said(), copy.said())
+    redis.c("DEL", "s")  # a large key is copied again only after nine times as long as its copy took
+    redis.c("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
+    deliver(5)
+    copy = Following(redis.url, "--replace").wait_for("following")
+    first = redis.c("XRANGE", "s", "-", "+", "COUNT", 1)[0][0]
+    redis.c("XDEL", "s", first)
+    copy.wait_for("before the switch")
+    redis.c("XACK", "s", "g", first)
+    copy.switch()
     check("warning" not in copy.said(), copy.said())
     redis.c("XTRIM", "s", "MAXLEN", 2)
     copy = Following(redis.url, "--replace", "--lose", "groups").wait_for("following")
