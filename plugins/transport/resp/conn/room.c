@@ -12,7 +12,7 @@
 
 #define LOOK_MS 10u
 
-int room_take_first(struct conn *c)
+static int room_take_first(struct conn *c)
 {
     uint64_t none = 0;
 
@@ -20,6 +20,20 @@ int room_take_first(struct conn *c)
         c->room.is_first = atomic_compare_exchange_strong(&c->hub->resp->first_id, &none, c->id);
     }
     return c->room.is_first != 0;
+}
+
+/* Precedence ends when a reply is complete. If it were passed on while those replies are unread,
+ * they would take all memory one by one, and keep out writes. */
+int room_take_first_for_reply(struct conn *c)
+{
+    const struct kvs_budget *budget = c->hub->host->budget;
+    uint64_t unread = atomic_load_explicit(&c->hub->resp->unread_bytes, memory_order_relaxed);
+
+    if (!c->room.is_first && budget != NULL &&
+        unread - c->unread > budget->capacity(KVS_FOR_OUTPUT)) {
+        return 0;
+    }
+    return room_take_first(c);
 }
 
 void room_leave_first(struct conn *c)

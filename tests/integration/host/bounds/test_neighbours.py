@@ -4,6 +4,7 @@ import contextlib
 import json
 import socket
 import struct
+import time
 
 import pytest
 import resp
@@ -60,6 +61,14 @@ def test_unread_replies_keep_out_no_write(server, stack):
         )
     assert len(r("GET", "usual")) == MIB
     assert len(r("GET", "large")) == 8 * MIB  # those who do not read have to go
+
+
+def test_unread_replies_do_not_grow_by_turns(server, stack):
+    stall(stack, server.ports["resp"], redis(*[("GET", "large")] * 20), 40)
+    until("they hold memory", lambda: server.metric(RESERVED) > 50 * MIB)
+    for _ in range(20):
+        assert server.metric(RESERVED) < 0.8 * LIMIT_MIB * MIB
+        time.sleep(0.1)
 
 
 def test_unread_replies_keep_no_write_out_of_the_buffers(start, stack):
