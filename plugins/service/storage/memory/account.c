@@ -226,8 +226,9 @@ int account_shrink(const struct account *a)
 int account_can_free(const struct account *a, uint64_t bytes)
 {
     struct balance b = balance_of(a);
-    uint64_t freed =
-        b.used + bytes > b.marks.refuse ? sum_read(&a->expired) + sum_read(&a->derived) : 0;
+    /* A write is refused unless about two thirds of `bytes` fit beside its own body. */
+    int is_short = b.used + bytes > b.marks.refuse || bytes / 3 * 2 > b.lasting;
+    uint64_t freed = is_short ? sum_read(&a->expired) + sum_read(&a->derived) : 0;
     uint64_t least = left_of(b.least, freed == 0 ? 0 : sum_read(&a->expired));
     /* The request itself cannot have more than `bytes` in progress. */
     int is_crowded = bytes > 0 && b.marks.ceiling != MARK_NEVER &&

@@ -88,7 +88,7 @@ def test_an_index_gives_way_to_what_needs_its_room(source, build, tmp_path, need
             kvsctl(server, "backup", str(tmp_path / "backup"), "redis-0")
             kvsctl(server, "restore", str(tmp_path / "backup"), "redis-0", "--replace")
         else:
-            assert r("SET", "large", "x" * (12 << 20)) == "OK"
+            assert r("SET", "large", "x" * (15 << 20)) == "OK"
         assert found(r) == list(range(1, count, 3))
 
 
