@@ -15,6 +15,7 @@
 #include "fake_consensus.h"
 #include "kvs/service.h"
 #include "kvs/support.h"
+#include "metadata.h"
 
 #define RUNS      9u
 #define BODY_SIZE 160u
@@ -105,7 +106,7 @@ static void heartbeat_write(struct bench *b, uint64_t i, const char *more, char 
 
 static void setup(struct bench *b)
 {
-    static const uint64_t CONF[4] = {600000};
+    static const struct metadata_conf CONF = {.session_timeout_ms = 600000};
     struct kvs_error err;
     char body[200];
 
@@ -114,7 +115,7 @@ static void setup(struct bench *b)
     b->c.member_count = 1;
     b->c.members[0] = (struct fake_member){.cluster = &b->c, .mock = b->mock, .id = "m1"};
     kvs_mock_add(b->mock, KVS_KIND_CONSENSUS, "fake", &FAKE_CONSENSUS_OPS, &b->c.members[0]);
-    if (b->plugin->init(kvs_mock_host(b->mock), CONF, &b->service, &err) != 0 ||
+    if (b->plugin->init(kvs_mock_host(b->mock), &CONF, &b->service, &err) != 0 ||
         b->plugin->start(b->service, &err) != 0) {
         abort();
     }

@@ -26,6 +26,9 @@ set(worlds ${CMAKE_SOURCE_DIR}/tests/lib/worlds)
 if(TARGET service-metadata-objects)
   bench_program(bench_metadata SOURCES ${worlds}/fake_consensus.c
     LINK service-metadata-objects kvs-mock kvs::sdk jansson)
+  target_include_directories(bench_metadata PRIVATE ${CMAKE_SOURCE_DIR}/plugins/service/metadata)
+  add_test(NAME bench_metadata COMMAND bench_metadata 8 12) # it aborts at an unexpected answer
+  set_tests_properties(bench_metadata PROPERTIES LABELS unit TIMEOUT 60)
 endif()
 if(TARGET consensus-raft-objects)
   bench_program(bench_raft SOURCES ${worlds}/raft_member.c ${worlds}/raft_cluster.c
