@@ -10,7 +10,8 @@
  * those that wait has precedence, and may take all the room that is left. */
 #include "conn.h"
 
-#define LOOK_MS 10u
+#define LOOK_MS      10u
+#define UNREAD_EXTRA (24u << 20) /* so that one slow reader of the largest item holds up nobody */
 
 static int room_take_first(struct conn *c)
 {
@@ -20,20 +21,6 @@ static int room_take_first(struct conn *c)
         c->room.is_first = atomic_compare_exchange_strong(&c->hub->resp->first_id, &none, c->id);
     }
     return c->room.is_first != 0;
-}
-
-/* Precedence ends when a reply is complete. If it were passed on while those replies are unread,
- * they would take all memory one by one, and keep out writes. */
-int room_take_first_for_reply(struct conn *c)
-{
-    const struct kvs_budget *budget = c->hub->host->budget;
-    uint64_t unread = atomic_load_explicit(&c->hub->resp->unread_bytes, memory_order_relaxed);
-
-    if (!c->room.is_first && budget != NULL &&
-        unread - c->unread > budget->capacity(KVS_FOR_OUTPUT)) {
-        return 0;
-    }
-    return room_take_first(c);
 }
 
 void room_leave_first(struct conn *c)
@@ -53,6 +40,23 @@ static uint64_t waited_ms(const struct resp *r, struct patience *p)
         *p = (struct patience){now_ns, first_count};
     }
     return (now_ns - p->since_ns) / 1000000;
+}
+
+/* Precedence ends when a reply is complete. If it were passed on at once while those replies are
+ * unread, they would take all memory one by one, and keep out writes. So the next reply waits until
+ * the clients that read nothing have been disconnected. The others may take minutes. */
+int room_take_first_for_reply(struct conn *c, struct patience *p)
+{
+    const struct resp *r = c->hub->resp;
+    const struct kvs_budget *budget = c->hub->host->budget;
+    uint64_t unread = atomic_load_explicit(&r->unread_bytes, memory_order_relaxed) - c->unread;
+    int is_crowded = budget != NULL && unread > UNREAD_EXTRA &&
+                     unread - UNREAD_EXTRA > budget->capacity(KVS_FOR_OUTPUT);
+
+    if (!c->room.is_first && is_crowded && waited_ms(r, p) < 2 * (uint64_t)KVS_STALL_MS) {
+        return 0;
+    }
+    return room_take_first(c);
 }
 
 int room_is_awaited(const struct resp *r, struct patience *p)

@@ -4,7 +4,9 @@ import contextlib
 import json
 import socket
 import struct
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import resp
@@ -69,6 +71,34 @@ def test_unread_replies_do_not_grow_by_turns(server, stack):
     for _ in range(20):
         assert server.metric(RESERVED) < 0.8 * LIMIT_MIB * MIB
         time.sleep(0.1)
+
+
+def read_slowly(sockets, done):
+    while not done.wait(0.1):
+        for sock in sockets:
+            assert sock.recv(32768)
+
+
+@pytest.mark.parametrize("data_mib, readers", [(120, 2), (0, 6), (0, 8)])
+def test_slow_readers_keep_out_no_read(server, stack, data_mib, readers):
+    r, done, sockets = server.redis(), threading.Event(), []
+    assert r("SET", "largest", b"x" * (16 * MIB - 100)) == "OK"
+    for i in range(2 * data_mib):
+        assert r("SET", f"filler{i}", b"x" * (MIB // 2)) == "OK"
+    reading = stack.enter_context(ThreadPoolExecutor()).submit(
+        read_slowly, sockets, done
+    )
+    stack.callback(done.set)
+    for _ in range(readers):
+        sock = stack.enter_context(socket.socket())
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        sock.connect(("127.0.0.1", server.ports["resp"]))
+        sock.sendall(resp.encode(["GET", "largest"]))
+        assert sock.recv(1) == b"$"
+        sockets.append(sock)
+    assert len(r("GET", "large")) == 8 * MIB
+    done.set()
+    reading.result()
 
 
 def test_unread_replies_keep_no_write_out_of_the_buffers(start, stack):
