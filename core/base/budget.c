@@ -96,7 +96,7 @@ static uint64_t taken(uint32_t use)
 
 static uint64_t share_of(uint32_t use, uint64_t limit)
 {
-    return larger(limit / (use == KVS_FOR_INPUT ? 32 : 16), SHARE_MIN);
+    return larger(limit / (use == KVS_FOR_INPUT ? 64 : 16), SHARE_MIN);
 }
 
 /* The memory that this use has to leave to the data, with what the allocator adds to that, to the

@@ -14,7 +14,7 @@
 #include "kvs/support.h"
 
 #define MIB(n) ((uint64_t)(n) << 20)
-#define LIMIT  MIB(1024) /* the shares are 32 MiB for inputs, and 64 MiB for outputs */
+#define LIMIT  MIB(1024) /* the shares are 16 MiB for inputs, and 64 MiB for outputs */
 
 static const struct kvs_mem_tag tag = {"test"};
 static const struct kvs_host *host;
@@ -62,11 +62,11 @@ static void test_reserve__many_requests__get_a_share_and_a_part_of_the_free_memo
 {
     (void)state;
     assert_int_equal(granted(KVS_FOR_OUTPUT, MIB(4)), 16);
-    assert_int_equal(granted(KVS_FOR_INPUT, MIB(4)), 8);
+    assert_int_equal(granted(KVS_FOR_INPUT, MIB(4)), 4);
     assert_true(kvs_memory_is_short(host));
     held_bytes = (struct kvs_held){0}; /* 1000 MiB are free */
     assert_int_equal(granted(KVS_FOR_OUTPUT, MIB(4)), 16 + 125);
-    assert_int_equal(granted(KVS_FOR_INPUT, MIB(2)), 16 + 125);
+    assert_int_equal(granted(KVS_FOR_INPUT, MIB(2)), 8 + 125);
     host->budget->limit_set(0, held, &held_bytes);
     assert_int_equal(granted(KVS_FOR_OUTPUT, LIMIT), 1000);
 }
@@ -106,10 +106,10 @@ static void test_reserve__a_further_step__has_precedence_over_new_requests(void 
     struct kvs_reservation mine = {.use = KVS_FOR_INPUT}, all = mine;
 
     (void)state;
-    kvs_reserve_anyway(host, &all, MIB(32));
+    kvs_reserve_anyway(host, &all, MIB(16));
     assert_int_equal(kvs_reserve(host, &mine, MIB(4), MIB(1)), KVS_LACK_PASSING);
     assert_int_equal(kvs_reserve(host, &mine, MIB(4), MIB(4)), KVS_LACK_NONE);
-    kvs_reserve_anyway(host, &all, MIB(45));
+    kvs_reserve_anyway(host, &all, MIB(21));
     assert_int_equal(kvs_reserve(host, &mine, MIB(5), MIB(5)), KVS_LACK_PASSING);
     kvs_reserve_anyway(host, &mine, 0);
     kvs_reserve_anyway(host, &all, 0);
