@@ -34,7 +34,8 @@ def create(w: World, table: Table, *options: object) -> None:
 def delete(w: World, name: str) -> None:
     w.tables.pop(name, None)
     words: tuple[str, ...] = ("tables", "delete", name, "--confirm", name)
-    if name.endswith(("_replaced", "_restored", "redis-2")):  # they may be former ones
+    # These may just have lost a name to another table, which needs them for retries.
+    if name.endswith(("_replaced", "_restored", "redis-2", *NOTES)):
         words += ("--force",)
     w.kvsctl(*words, is_done=lambda: not w.has_table(name))
 
