@@ -105,6 +105,22 @@ static enum outcome choose(struct ctl *ctl)
     return how;
 }
 
+/* A timeout may only mean that the command had no time left, so it does not hide an earlier
+ * cause. */
+static void note_cause(struct failure *f, const char *problem)
+{
+    static const char SILENT[] = "no response", EARLIER[] = "; earlier: ";
+    const char *kept = strstr(f->why, EARLIER);
+    const char *cause = kept == NULL ? f->why : kept + strlen(EARLIER);
+    int is_kept =
+        strstr(problem, SILENT) != NULL && *cause != '\0' && strstr(cause, SILENT) == NULL;
+    char why[sizeof f->why];
+
+    (void)snprintf(why, sizeof why, "%s%s%.50s", problem, is_kept ? EARLIER : "",
+                   is_kept ? cause : "");
+    memcpy(f->why, why, sizeof why);
+}
+
 /* Records why a server did not respond. Its URL is stored without the path. */
 static void note_failure(struct ctl *ctl, const struct kvs_try *t)
 {
@@ -119,7 +135,7 @@ static void note_failure(struct ctl *ctl, const struct kvs_try *t)
     }
     if (i < FAILURES_MAX && len < sizeof f[i].url) {
         (void)snprintf(f[i].url, sizeof f[i].url, "%.*s", (int)len, t->url);
-        (void)snprintf(f[i].why, sizeof f[i].why, "%s", t->problem);
+        note_cause(&f[i], t->problem);
         ctl->failure_count = i == ctl->failure_count ? i + 1 : ctl->failure_count;
         (void)snprintf(ctl->waits_for, sizeof ctl->waits_for, "%.60s (%.90s)", f[i].url, f[i].why);
     }

@@ -77,18 +77,21 @@ refused '' 6 'Does it need https?'
 server_stop
 
 # The cause is told even if the last attempt runs out of time. This server closes connections until it has seen a
-# request for an item, and is silent from then on.
-python3 -c 'import socket, time
+# request for an item, or any request, and is silent from then on.
+for last in /items/ /; do
+    : >port
+    python3 -c 'import socket, sys, time
 server = socket.create_server(("127.0.0.1", 0))
 print(server.getsockname()[1], flush=True)
-while b"/items/" not in server.accept()[0].recv(9999):
+while sys.argv[1].encode() not in server.accept()[0].recv(9999):
     pass
-time.sleep(100)' >port &
-silent=$!
-until [ -s port ]; do sleep 0.05; done
-KVS_ENDPOINTS=http://127.0.0.1:$(cat port)
-refused '' 6 'Does it need https?'
-kill "$silent"
+time.sleep(100)' "$last" >port &
+    silent=$!
+    until [ -s port ]; do sleep 0.05; done
+    KVS_ENDPOINTS=http://127.0.0.1:$(cat port)
+    refused '' 6 'Does it need https?'
+    kill "$silent"
+done
 
 # A file without clusters does no harm; an unknown word in it is reported.
 unset KVS_ENDPOINTS KVS_CA_FILE
