@@ -71,6 +71,10 @@ class Cluster:
         for s in filter(Server.runs, self.servers):
             until(f"{s.name} {what}", partial(is_settled, s))
 
+    def wait_ready(self) -> None:
+        """A table that is created earlier may get no partition on some server."""
+        self.wait_for_all("is ready", lambda s: s.ask("GET", "/readyz")[0] == 200)
+
     def wait_level(self) -> None:
         """Until all members have reported, and the cluster has their feature level."""
 

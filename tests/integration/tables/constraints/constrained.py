@@ -22,6 +22,7 @@ def servers(*counts):
     @pytest.fixture(scope="module", params=counts)
     def fixture(request, source, build):
         with SmallCluster(request.param, *SETTINGS, version=(source, build)) as c:
+            c.wait_ready()
             yield c
 
     return fixture
@@ -30,6 +31,7 @@ def servers(*counts):
 def started(cluster):
     for server in cluster.servers:
         server.start()
+    cluster.wait_ready()
     return cluster
 
 

@@ -53,6 +53,7 @@ def started(cluster, count, **settings):
     c = cluster(count, "plugins.persistence.wal.sync=os")
     for server in c.servers:
         server.start()
+    c.wait_ready()
     c.create("orders", partitions=4, indexes=INDEXES, **settings)
     orders = Orders(c.servers[0], Random(count))
     orders.write(150)
